@@ -22,7 +22,7 @@ use crate::daemon::limits::Limits;
 use crate::daemon::sampler::Sampler;
 use crate::host::Timeouts;
 use crate::host::netlink;
-use crate::probe::guest_ports::GuestPortWatcher;
+use crate::probe::guest_ports::{GuestPortWatcher, note_changed};
 use crate::probe::logins::LoginTester;
 use crate::probe::network_test::Tester;
 use crate::process::clock::boottime_ms_at;
@@ -201,9 +201,13 @@ async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
                 let newly_lost = notice.overruns.saturating_sub(overruns);
                 limits.hit(LOST_ANNOUNCEMENTS, newly_lost);
                 overruns = notice.overruns;
+                note_changed(None);
                 wakes.wake(Wake::Network);
             },
-            || wakes.wake(Wake::GuestPorts),
+            |indexes| {
+                note_changed(Some(indexes));
+                wakes.wake(Wake::GuestPorts);
+            },
         )
         .await;
         limits.hit(
@@ -212,6 +216,7 @@ async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
         );
         // After the pause, wake the sources to pick up any missed changes.
         sleep(RETRY_DELAY).await;
+        note_changed(None);
         wakes.wake(Wake::Network);
     }
 }

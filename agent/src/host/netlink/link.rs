@@ -73,8 +73,10 @@ pub(super) fn find_interface_name(attributes: &[u8]) -> Option<Result<IfaceName,
 }
 
 impl LinkDump {
-    pub(super) fn with_guests() -> Self {
+    /// `known` are the interfaces that messages may refer to, although they are not in this dump.
+    pub(super) fn with_guests(known: Names) -> Self {
         Self {
+            of_guests: known,
             includes_guests: true,
             ..Self::default()
         }

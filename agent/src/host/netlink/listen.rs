@@ -61,13 +61,13 @@ pub(crate) struct KernelNotice {
 }
 
 /// Calls `on_change` whenever something changed, at most once per batch of pending notifications.
-/// Returns when the socket fails.
+/// `on_guest_change` gets the indexes of guests' interfaces. Returns when the socket fails.
 ///
 /// The caller must read the state once after first polling this future, because earlier changes are
 /// not reported.
 pub(crate) async fn listen(
     on_change: impl FnMut(KernelNotice),
-    on_guest_change: impl Fn(),
+    on_guest_change: impl Fn(BTreeSet<u32>),
 ) -> io::Error {
     match open_subscribed_socket() {
         Ok(socket) => receive_notices(&socket, on_change, on_guest_change).await,
@@ -93,7 +93,7 @@ fn open_subscribed_socket() -> io::Result<Socket> {
 async fn receive_notices(
     socket: &Socket,
     mut on_change: impl FnMut(KernelNotice),
-    on_guest_change: impl Fn(),
+    on_guest_change: impl Fn(BTreeSet<u32>),
 ) -> io::Error {
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut notice = KernelNotice {
@@ -125,6 +125,8 @@ async fn receive_notices(
                         changed.insert(UNKNOWN);
                         // The lost notifications may have removed or renamed interfaces.
                         filter = Filter::default();
+                        // The kernel refuses this index, so the guests' interfaces are all listed.
+                        filter.changed_guests.insert(UNKNOWN);
                     }
                     Some(Errno::EINTR) => {}
                     Some(Errno::EAGAIN) => break,
@@ -136,8 +138,8 @@ async fn receive_notices(
             }
         }
 
-        if std::mem::take(&mut filter.has_guest_changed) {
-            on_guest_change();
+        if !filter.changed_guests.is_empty() {
+            on_guest_change(std::mem::take(&mut filter.changed_guests));
         }
         if damper.record_changes(&changed, began) {
             on_change(notice);
@@ -200,7 +202,7 @@ struct Filter {
     /// The indexes of guests' interfaces, as far as notifications have shown them. Those about
     /// addresses and VLANs have no name.
     of_guests: BTreeSet<u32>,
-    has_guest_changed: bool,
+    changed_guests: BTreeSet<u32>,
 }
 
 impl Filter {
@@ -214,7 +216,7 @@ impl Filter {
 
         let Some(attributes) = link_attributes(bytes) else {
             let is_of_guest = self.of_guests.contains(&index);
-            self.has_guest_changed |= is_of_guest;
+            self.changed_guests.extend(is_of_guest.then_some(index));
             return (!is_of_guest).then_some(index);
         };
 
@@ -225,7 +227,7 @@ impl Filter {
             return (!is_noise(attributes)).then_some(index);
         }
 
-        self.has_guest_changed = true;
+        self.changed_guests.insert(index);
         if parse_header(bytes)?.message_type == libc::RTM_DELLINK {
             self.of_guests.remove(&index);
         } else if self.of_guests.len() < MAX_LINKS {

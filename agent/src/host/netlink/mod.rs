@@ -112,10 +112,26 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
 pub(crate) fn links_with_guests() -> Result<Vec<Link>, NetlinkError> {
     let found = request_dump(
         &DumpRequest::LINKS_WITHOUT_COUNTERS,
-        link::LinkDump::with_guests,
+        || link::LinkDump::with_guests(Names::new()),
         link::LinkDump::add_message,
     )?;
     Ok(found.value.finish(&mut ParseProblems::default()))
+}
+
+/// Returns those of these interfaces that exist, given the names of all `others`. Returns `None` after any
+/// problem.
+pub(crate) fn links_at(indexes: &BTreeSet<u32>, others: Names) -> Option<Vec<Link>> {
+    let mut kernel = routing::Kernel::open().ok()?;
+    let mut links = link::LinkDump::with_guests(others);
+    for index in indexes {
+        if let Some(message) = kernel.link_message_at(*index).ok()? {
+            links.add_message(message);
+        }
+    }
+
+    let mut unread = std::mem::take(&mut links.unread);
+    let links = links.finish(&mut unread);
+    unread.into_messages().is_empty().then_some(links)
 }
 
 /// Returns the VLANs of all bridge ports, also those of guests, by their index.

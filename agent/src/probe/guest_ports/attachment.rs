@@ -3,7 +3,8 @@
 //! With a firewall, `tap100i0` is a port of `fwbr100i0`. The veth pair `fwln100i0` and `fwpr100p0`
 //! leads from there to a Linux bridge, or the internal port `fwln100o0` to Open vSwitch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
 use facts::name::{IfaceName, VlanId};
 use facts::network::bridge::VlanRange;
@@ -12,11 +13,26 @@ use facts::network::link::{BridgePortState, Link};
 use facts::network::ovs::Ovs;
 
 use crate::host::netlink::{self, NetlinkError};
+use crate::process::lock::locked;
 
 /// The master of all ports of Open vSwitch.
 const OVS_DATAPATH: &str = "ovs-system";
 
+/// With more changed interfaces than this, all are listed.
+const MAX_CHANGED: usize = 100;
+
+/// The indexes of the interfaces that have changed since the last reading. `None` if any may have.
+static CHANGED: Mutex<Option<BTreeSet<u32>>> = Mutex::new(None);
+
+/// Records the kernel's notice about these interfaces of guests, or about any other.
+pub(crate) fn note_changed(indexes: Option<BTreeSet<u32>>) {
+    let mut changed = locked(&CHANGED);
+    let both = changed.take().zip(indexes).map(|(old, new)| &old | &new);
+    *changed = both.filter(|both| both.len() <= MAX_CHANGED);
+}
+
 /// All interfaces of the node and its guests.
+#[derive(Debug)]
 pub(super) struct Wiring {
     pub(super) links: BTreeMap<String, Link>,
     /// The VLANs of bridge ports, by their index.
@@ -24,8 +40,16 @@ pub(super) struct Wiring {
 }
 
 impl Wiring {
-    pub(super) fn read() -> Result<Self, NetlinkError> {
-        let links = netlink::links_with_guests()?;
+    /// Takes the unchanged interfaces from `known`. Listing those of 300 guests takes 17 ms.
+    pub(super) fn read(known: Option<Self>) -> Result<Self, NetlinkError> {
+        let changed = locked(&CHANGED).replace(BTreeSet::new());
+        let links = match known
+            .zip(changed)
+            .and_then(|(known, changed)| known.reread(&changed))
+        {
+            Some(links) => links,
+            None => netlink::links_with_guests()?,
+        };
         let mut vlans = BTreeMap::new();
         if links.iter().any(|link| link.vlan_filtering == Some(true)) {
             vlans = netlink::vlans_with_guests()?;
@@ -36,6 +60,13 @@ impl Wiring {
             .map(|link| (link.name.to_string(), link))
             .collect();
         Ok(Self { links, vlans })
+    }
+
+    fn reread(self, changed: &BTreeSet<u32>) -> Option<Vec<Link>> {
+        let mut links = Vec::from_iter(self.links.into_values());
+        links.retain(|link| link.ifindex.is_some_and(|index| !changed.contains(&index)));
+        links.extend(netlink::links_at(changed, netlink::names_of(&links))?);
+        Some(links)
     }
 
     pub(super) fn attachment(&self, port: &GuestPort, ovs: Option<&Ovs>) -> Attachment {
@@ -210,6 +241,33 @@ mod tests {
             bridge: bridge.into(),
             vlan,
         }
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn changed_interfaces_are_read_like_all() {
+        nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+        let run = |script| {
+            let done = std::process::Command::new("sh")
+                .args(["-ec", script])
+                .status();
+            assert!(done.unwrap().success());
+        };
+        let masters = |links: Vec<Link>| {
+            BTreeMap::from_iter(links.into_iter().map(|it| (it.name, it.master)))
+        };
+        run("ip link add vmbr0 index 10 type bridge
+            for id in 1 2 3; do ip link add veth${id}i0 index 1$id master vmbr0 type veth peer name end$id index 2$id; done");
+        let known = Wiring::read(None).unwrap();
+
+        run(
+            "ip link del veth1i0; ip link add fwbr2i0 index 14 type bridge; ip link set veth2i0 master fwbr2i0",
+        );
+        let links = known.reread(&[11, 21, 12, 14].into()).unwrap();
+        assert_eq!(
+            masters(links),
+            masters(netlink::links_with_guests().unwrap())
+        );
     }
 
     #[test]

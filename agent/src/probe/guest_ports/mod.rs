@@ -31,6 +31,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 use self::attachment::Wiring;
+pub(crate) use self::attachment::note_changed;
 use self::counter::{Addresses, Card, Connection, Request, Round};
 use self::filter::Mac;
 use crate::config::Config;
@@ -90,6 +91,7 @@ impl GuestPortWatcher {
             round: 0,
             ports: BTreeMap::new(),
             configured: Vec::new(),
+            wiring: None,
             addresses: Addresses::default(),
             next_card: 0,
             next_listing: 0,
@@ -160,6 +162,7 @@ struct State {
     ports: BTreeMap<IfaceName, Watched>,
     /// The cards of the running guests. They are kept while `/etc/pve` cannot be read.
     configured: Vec<(GuestPort, Option<Mac>)>,
+    wiring: Option<Wiring>,
     addresses: Addresses,
     /// The index of the card whose inner addresses are listed next, and the round of the next listing.
     next_card: u32,
@@ -193,6 +196,9 @@ impl State {
         let is_suspect = ports.any(|watched| watched.port.attachment != Attachment::Attached);
         let is_old =
             self.reported.is_none() || (is_round && self.round.is_multiple_of(ROUNDS_PER_READING));
+        if is_old || is_suspect {
+            self.wiring = None;
+        }
         if is_old || has_changed || is_reconfigured || is_suspect {
             self.follow_wiring(&facts)?;
         }
@@ -253,7 +259,7 @@ impl State {
             return Ok(());
         }
 
-        let wiring = Wiring::read()?;
+        let wiring = Wiring::read(self.wiring.take())?;
         let mut known = std::mem::take(&mut self.ports);
         for (mut port, mac) in self.configured.clone() {
             let before = known.remove(&port.name);
@@ -292,6 +298,7 @@ impl State {
                 },
             );
         }
+        self.wiring = Some(wiring);
         Ok(())
     }
 

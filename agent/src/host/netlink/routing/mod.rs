@@ -93,9 +93,12 @@ impl Kernel {
     }
 
     pub(crate) fn link(&mut self, index: u32) -> io::Result<Option<KernelLink>> {
+        Ok(self.link_message_at(index)?.and_then(KernelLink::parse))
+    }
+
+    pub(super) fn link_message_at(&mut self, index: u32) -> io::Result<Option<&[u8]>> {
         let request = request_header(libc::AF_UNSPEC as u8, index, LINK_BYTES);
-        let answer = self.get(libc::RTM_GETLINK, &request, &[Errno::ENODEV])?;
-        Ok(answer.and_then(KernelLink::parse))
+        self.get(libc::RTM_GETLINK, &request, &[Errno::ENODEV])
     }
 
     /// Returns the whole message about one interface.

@@ -213,7 +213,7 @@ fn listening(work: impl FnOnce(&Mutex<Vec<KernelNotice>>)) -> Vec<KernelNotice> 
                 tokio::select! {
                     biased;
                     _ = &mut stopped => None,
-                    error = listen(|what| writer.lock().unwrap().push(what), || {}) => Some(error),
+                    error = listen(|what| writer.lock().unwrap().push(what), drop) => Some(error),
                 }
             })
         });
