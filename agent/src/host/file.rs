@@ -2,7 +2,7 @@
 //! are atomic.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{self, BufRead as _, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
@@ -14,6 +14,7 @@ use super::HostError;
 
 /// The largest file that is read into memory. A larger one gives an error that names it.
 pub(super) const MAX_TEXT_BYTES: u64 = 32 << 20;
+const BUFFER_BYTES: usize = 8 << 10;
 /// The symlink target of masked systemd files.
 const DEV_NULL: &str = "/dev/null";
 /// Maximum number of symbolic links followed in one path, as in the kernel (`MAXSYMLINKS`).
@@ -251,9 +252,16 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
     };
 
     // Without a buffer, the first reads get 32 bytes each. In /etc/pve, each is a request to pmxcfs.
+    // For the same reason, a first read that is short and has the file's size is the last.
+    let size = file.metadata().map(|metadata| metadata.len()).ok();
+    let mut file = io::BufReader::with_capacity(BUFFER_BYTES, file);
+    let first = file.fill_buf().map_err(|error| read_error(path, error))?;
+    if first.len() < BUFFER_BYTES && size == Some(first.len() as u64) {
+        return Ok(Some(first.to_vec()));
+    }
+
     let mut bytes = Vec::new();
-    io::BufReader::new(file)
-        .take(MAX_TEXT_BYTES + 1)
+    file.take(MAX_TEXT_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| read_error(path, error))?;
     if bytes.len() as u64 > MAX_TEXT_BYTES {
