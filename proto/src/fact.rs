@@ -68,13 +68,13 @@ impl TryFrom<v1::Fact> for ReadFact {
 impl ReadFact {
     /// Converts the fact to a message. Returns `None` if the fact was never read.
     pub fn to_wire(&self) -> Option<v1::Fact> {
-        let state = match self.fact.to_json() {
+        let state = match self.fact.to_json_text() {
             Reading::Known {
                 value,
                 at,
                 problems,
             } => v1::fact::State::Known(v1::Known {
-                json: value.to_string(),
+                json: value,
                 at_unix_ms: at.as_millisecond(),
                 problems: problems.into_iter().map(problem_to_wire).collect(),
                 format: self.fact.family().format(),

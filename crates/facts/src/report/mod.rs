@@ -164,6 +164,13 @@ macro_rules! families {
                 }
             }
 
+            /// The same as text. For hundreds of guests, a [`Value`] in between costs more than the rest.
+            pub fn to_json_text(&self) -> Reading<String> {
+                match self {
+                    $(Self::$family(reading) => as_json_text(reading),)+
+                }
+            }
+
             /// The state of the reading, with its time and problems.
             pub(crate) fn without_value(&self) -> Reading<()> {
                 match self {
@@ -307,6 +314,11 @@ fn as_json<T: Serialize>(reading: &Reading<T>) -> Reading<Value> {
     // This fails only for maps with non-string keys, which no fact contains.
     let value = |value| serde_json::to_value(value).unwrap_or(Value::Null);
     reading.as_ref().map(value)
+}
+
+fn as_json_text<T: Serialize>(reading: &Reading<T>) -> Reading<String> {
+    let text = |value| serde_json::to_string(value).unwrap_or_else(|_| Value::Null.to_string());
+    reading.as_ref().map(text)
 }
 
 families! {
