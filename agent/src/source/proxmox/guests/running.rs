@@ -44,9 +44,11 @@ impl RunningGuests {
         }
 
         let machines = files.iter().filter(|file| file.kind == GuestKind::Machine);
+        // One listing is cheaper than a question for each machine. The names are sorted.
+        let pid_files = host.list(PID_FILES).ok().flatten().unwrap_or_default();
         verified.retain(|id, (pid, at)| {
             at.elapsed() < VERIFIED_FOR
-                && host.exists(&format!("{PID_FILES}/{id}.pid"))
+                && pid_files.binary_search(&format!("{id}.pid")).is_ok()
                 && host.exists(&format!("proc/{pid}"))
         });
         for file in machines {
