@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::name::NodeName;
+use facts::proxmox::pve_version::PveVersion;
 use facts::report::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -149,6 +150,8 @@ pub(crate) struct Host {
     hanging: RefCell<BTreeSet<String>>,
     /// Cached command results, keyed by the file name that the output has in a capture.
     answers: RefCell<BTreeMap<String, CachedOutput>>,
+    /// The counters of pmxcfs, once this report has read them.
+    counters: RefCell<Option<PveVersion>>,
 }
 
 impl Host {
@@ -181,18 +184,33 @@ impl Host {
             timeouts,
             hanging: RefCell::default(),
             answers: RefCell::default(),
+            counters: RefCell::default(),
         }
     }
 
     /// The text of a file; `None` if there is no such file.
     pub(crate) fn read(&self, path: &str) -> Result<Option<RawText>, HostError> {
         let full = self.locate(path)?;
-        let found = self.run_file_operation(&full, Operation::Read)?;
+        let read = || self.run_file_operation(&full, Operation::Read);
+        let version = self
+            .counters
+            .borrow()
+            .as_ref()
+            .and_then(|all| pmxcfs::version_of(all, path));
+        let found = match self.timeouts.as_ref().zip(version) {
+            Some((timeouts, version)) => timeouts.texts.get_or_read(path, version, read)?,
+            None => read()?,
+        };
         Ok(found.map(|text| RawText {
             source: path.to_owned(),
             text,
             at: self.read_at(&full),
         }))
+    }
+
+    /// From now on, a file is not read again if these counters show no write since its last reading.
+    pub(crate) fn use_counters(&self, counters: Option<PveVersion>) {
+        self.counters.replace(counters);
     }
 
     /// Replaces one of the agent's own files atomically.

@@ -2,14 +2,48 @@
 //! and for a second when pve-cluster restarts. During that time, a missing file does not prove that
 //! the file does not exist.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::sync::Mutex;
+
+use facts::proxmox::pve_version::PveVersion;
 
 use super::HostError;
+use crate::process::lock::locked;
 
 /// The pmxcfs executable. If it is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
 const SERVER: &str = "usr/bin/pmxcfs";
 const MOUNT_POINT: &str = "etc/pve";
+
+/// The start time of pmxcfs, and its count of the writes to one file.
+type Version = (i64, u64);
+
+/// The last text of each file whose writes pmxcfs counts. Each reading would be several requests to it.
+/// Proxmox VE's own daemons trust the same counters (pve-cluster 9, `PVE::Cluster::cfs_read_file`).
+#[derive(Debug, Default)]
+pub(super) struct Texts(Mutex<BTreeMap<String, (Version, Option<String>)>>);
+
+impl Texts {
+    pub(super) fn get_or_read(
+        &self,
+        path: &str,
+        version: Version,
+        read: impl FnOnce() -> Result<Option<String>, HostError>,
+    ) -> Result<Option<String>, HostError> {
+        if let Some((_, text)) = locked(&self.0).get(path).filter(|it| it.0 == version) {
+            return Ok(text.clone());
+        }
+        let text = read()?;
+        locked(&self.0).insert(path.to_owned(), (version, text.clone()));
+        Ok(text)
+    }
+}
+
+pub(super) fn version_of(all: &PveVersion, path: &str) -> Option<Version> {
+    let name = path.strip_prefix("etc/pve/")?;
+    Some((all.start_time?, *all.counters.get(name)?))
+}
 
 pub(super) fn contains_path(root: &Path, path: &Path) -> bool {
     let below = path.strip_prefix(root);

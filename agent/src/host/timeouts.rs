@@ -48,6 +48,7 @@ pub(crate) struct Timeouts {
     /// The child processes that wait for a request. There is at most one for each lane.
     idle_readers: Arc<Mutex<Vec<Reader>>>,
     slots: Arc<CommandSlots>,
+    pub(super) texts: Arc<super::pmxcfs::Texts>,
 }
 
 impl Timeouts {
@@ -66,6 +67,7 @@ impl Timeouts {
             lock_dir: None,
             mounts: Arc::default(),
             idle_readers: Arc::default(),
+            texts: Arc::default(),
             slots: CommandSlots::new(MAX_COMMANDS),
         }
     }

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 
 use crate::host::{Host, RawText};
 use crate::source::proxmox::members::own_name;
+use crate::source::proxmox::pve_version;
 use crate::source::reading_builder::ReadingBuilder;
 use crate::source::system::power;
 
@@ -55,6 +56,8 @@ const MAX_COMMANDS: usize = 100;
 pub(crate) fn collect(host: &Host) -> Reading<Ha> {
     let mut builder = ReadingBuilder::default();
     let own = own_name(host, &mut builder);
+    // This saves reading the configuration. If it fails, so do the files.
+    let _ = pve_version::read(host);
     let ha = Ha {
         lrm: read_lrm_statuses(host, &mut builder, own.as_deref()),
         manager: read_manager_status(host, &mut builder, own.as_deref()),

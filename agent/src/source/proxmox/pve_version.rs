@@ -84,10 +84,14 @@ impl CounterChecks {
     }
 }
 
-/// Reads the counters. Returns `None` if this is not Proxmox VE or the answer cannot be parsed.
+/// Reads the counters, which spare `host` the unchanged files. Returns `None` if this is not Proxmox VE
+/// or the answer cannot be parsed.
 pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
+    host.use_counters(None);
     let text = host.read(VERSION)?;
-    Ok(text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value)))
+    let version = text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value));
+    host.use_counters(version.clone());
+    Ok(version)
 }
 
 /// The values read in one poll: the pmxcfs version counters, HA's queue and its manager's start time, and
@@ -254,5 +258,28 @@ mod tests {
         check(None, Some(START), &[Wake::Pve, Wake::Guests]);
         check(None, None, &[]);
         check(Some(START), Some("cat: no"), &[Wake::Pve, Wake::Guests]);
+    }
+
+    #[test]
+    fn file_is_read_again_after_a_counted_write_or_a_restart() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(root.path().join("etc/pve")).unwrap();
+        let timeouts = crate::host::Timeouts::new(std::time::Duration::from_secs(60));
+        for (version, written, expected) in [
+            (r#"{"starttime":1,"storage.cfg":1}"#, "a", "a"),
+            (r#"{"starttime":1,"storage.cfg":1}"#, "b", "a"),
+            (r#"{"starttime":1,"storage.cfg":2}"#, "c", "c"),
+            (r#"{"starttime":2,"storage.cfg":2}"#, "d", "d"),
+            (r#"{"starttime":2}"#, "e", "e"),
+        ] {
+            std::fs::write(root.path().join(VERSION), version).unwrap();
+            std::fs::write(root.path().join("etc/pve/storage.cfg"), written).unwrap();
+            let host = Host::live_below(root.path(), &timeouts);
+            read(&host).unwrap();
+            assert_eq!(
+                host.read("etc/pve/storage.cfg").unwrap().unwrap().text,
+                expected
+            );
+        }
     }
 }

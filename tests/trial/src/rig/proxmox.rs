@@ -240,6 +240,9 @@ impl Rig {
         let machine = self.node(node)?;
         for path in copy.files.keys().filter(|path| !files.contains_key(*path)) {
             fs::remove_file(machine.path(&format!("/etc/pve/{path}")))?;
+            if let Some(count) = copy.versions.get_mut(path) {
+                *count += 1;
+            }
         }
         for (path, text) in files
             .iter()

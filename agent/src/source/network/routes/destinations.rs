@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::host::netlink::routing::Kernel;
 use crate::source::corosync::conf;
 use crate::source::network::interfaces;
-use crate::source::proxmox::{ceph, ha, members, storage};
+use crate::source::proxmox::{ceph, ha, members, pve_version, storage};
 use crate::source::reading_builder::ReadingBuilder;
 
 const SDN: &str = "etc/pve/sdn/.running-config";
@@ -102,6 +102,8 @@ pub(super) struct Destinations {
 impl Files {
     /// Rereads all files that name destinations.
     pub(super) fn refresh(&mut self, host: &Host, builder: &mut ReadingBuilder) {
+        // This saves reading those that have not changed. If it fails, so do the files.
+        let _ = pve_version::read(host);
         let paths = [conf::LOCAL];
         self.corosync
             .refresh(host, builder, &paths, parse::corosync_conf::parse);
