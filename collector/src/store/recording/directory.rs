@@ -126,7 +126,7 @@ impl Directory {
 
         let mut lines = compressed_lines();
         for entry in entries {
-            write_line(&mut lines, &serde_json::to_value(entry)?)?;
+            write_line(&mut lines, entry)?;
         }
         let content = lines.into_inner()?.finish()?;
 
@@ -249,6 +249,8 @@ fn compressed_lines() -> BufWriter<GzEncoder<Vec<u8>>> {
     BufWriter::new(GzEncoder::new(Vec::new(), Compression::default()))
 }
 
-fn write_line(to: &mut impl Write, entry: &Value) -> io::Result<()> {
-    writeln!(to, "{entry}")
+/// The start of a segment holds the whole cluster, so a tree of its JSON would double the collector's memory.
+fn write_line(to: &mut impl Write, entry: &impl Serialize) -> io::Result<()> {
+    serde_json::to_writer(&mut *to, entry)?;
+    writeln!(to)
 }
