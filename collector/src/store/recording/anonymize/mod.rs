@@ -162,11 +162,13 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
                 };
                 rewrite(&mut child, inner, aliases);
 
-                // The keys of `checks` are Ceph's own codes.
-                match place.field {
-                    "checks" => object.insert(key, child),
-                    _ => object.insert(aliases.replace(&key), child),
-                };
+                // The keys of `checks` are Ceph's own codes. A number must stay one, and a long one
+                // would be taken for an id in hexadecimal.
+                if place.field == "checks" || key.parse::<u32>().is_ok() {
+                    object.insert(key, child);
+                } else {
+                    object.insert(aliases.replace(&key), child);
+                }
             }
         }
         _ => {}

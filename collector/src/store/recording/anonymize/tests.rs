@@ -68,7 +68,7 @@ fn nothing_planted_survives() {
 #[test]
 fn keywords_stay() {
     let input = json!({"name": "name", "id": "nfs", "kind": "nfs", "content": ["backup"],
-        "port": "tap100000i0", "versions": {"proxmox-kernel-6.8": "6.8.12.1-4+deb12"},
+        "heard": {"3405691582": 7}, "port": "tap100000i0", "versions": {"proxmox-kernel-6.8": "6.8.12.1-4+deb12"},
         "addresses": ["0.0.0.0/0", "::/0", "::1", "fe80::/64", "255.255.0.0", "00:00:00:00:00:00"]});
     assert_eq!(anonymized(input.clone()), input);
 }
