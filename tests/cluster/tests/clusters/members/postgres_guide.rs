@@ -62,9 +62,12 @@ pub(super) fn check(site: &mut MemberSite) {
     member.command(rack, &["move", "--to", &good]).unwrap();
     member.end().unwrap();
     member.run(rack).unwrap();
-    let listed = member.command(rack, &["member", "list"]).unwrap();
-    let row = Vec::from_iter(listed.lines().nth(1).unwrap().split_whitespace());
-    assert_eq!(row[..3], [member.station(), "up", "1"], "{listed}");
+    // A member listens before it has its locks.
+    wait("the member to be up with its cluster", || {
+        let listed = member.command(rack, &["member", "list"]).unwrap();
+        let row = Vec::from_iter(listed.lines().nth(1).unwrap().split_whitespace());
+        row[..3] == [member.station(), "up", "1"]
+    });
 }
 
 #[test]
