@@ -296,9 +296,13 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
     let max_bytes = u64::from(config.spool.max_mib) * BYTES_PER_MIB;
     match Spool::open(&config.spool_dir(), max_bytes) {
         Ok(mut spool) => {
-            let node = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-            // Only the first label names a node. On a disk that cannot be written, the spool says so itself.
-            drop(spool.claim(node.split(['.', '\n']).next().unwrap_or_default()));
+            // Without a name, nothing shows that the spool is another node's, so its events stay.
+            if let Ok(host_name) = sysinfo::System::host_name() {
+                // Only the first label names a node.
+                let node = host_name.split('.').next().unwrap_or_default();
+                // On a disk that cannot be written, the spool says so itself.
+                drop(spool.claim(node));
+            }
             Ok(Ok(Arc::new(Mutex::new(spool))))
         }
         Err(error @ SpoolError::InUse { .. }) => Err(error.into()),

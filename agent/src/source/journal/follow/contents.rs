@@ -29,7 +29,7 @@ const BUCKET_BYTES: u64 = 16;
 /// journald starts a new file when a bucket has 100 values. A longer chain is a loop.
 const MAX_CHAIN: usize = 200;
 
-/// What a journal file holds, as far as the agent cares.
+/// The state of a journal file, which tells whether it has new entries.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Mark {
     Entries(u64),
