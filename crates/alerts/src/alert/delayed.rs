@@ -1,4 +1,8 @@
 //! Brings a message up to date that had to wait for its receiver.
+//!
+//! A receiver can be unreachable during the outage that it should hear of. A message that arrives
+//! afterwards must not announce a reset that is long past (test
+//! `delayed_message_drops_an_old_countdown`).
 
 use super::compose::news_of;
 use super::message::{Message, MessageKind, sanitize_line, sanitize_news};

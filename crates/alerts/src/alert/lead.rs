@@ -3,6 +3,9 @@
 //!
 //! Any member that is not caused by planned maintenance can trigger the message, so a mild cause
 //! never hides a worse effect.
+//!
+//! A route that a VPN has captured is only a warning, but it can cost a node its quorum. The
+//! message must then lead with the quorum (scenario `warning-costs-quorum`).
 
 use std::collections::BTreeSet;
 
@@ -131,7 +134,8 @@ impl<'a> LeadSelector<'a> {
     }
 
     /// Whether a rule still finds the finding. It stays open for a while after its problem has
-    /// disappeared, and must not trigger an alert then.
+    /// disappeared, and must not trigger an alert then. A cable that is out for 5 s opens a
+    /// problem, and sends nothing (scenario `guest-cut-off-briefly`).
     fn is_still_found(&self, record: &FindingRecord) -> bool {
         record.is_history() || record.finding(self.findings).is_some()
     }

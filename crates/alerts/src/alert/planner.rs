@@ -1,5 +1,11 @@
 //! Plans the next messages for one receiver, by comparing what it should know with what it was
 //! already sent. Each problem has one thread, which a route can share among several.
+//!
+//! One outage yields many findings over minutes, and their cause is often found last. A
+//! notification for each would bury the one that matters. A single one would hide that a dead
+//! switch has since cost quorum. So an open thread notifies again only for news that is worse or
+//! unrelated, and edits its last message for the rest. Most of this file decides what counts as
+//! worse. Scenario `stall-of-eight` has several of the cases in one outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +26,22 @@ use judge::finding::{Finding, Severity};
 use judge::maintenance::rollout::Rollout;
 use judge::rule::InMaintenance;
 
-/// How long a finding that has reopened before must stay closed until it is announced as resolved. A
-/// finding that comes and goes every few minutes thus causes one message, not many.
+/// How long a finding that has reopened before must stay closed until it is announced as resolved.
+/// A finding that comes and goes every few minutes thus causes one message, not many (test
+/// `resolved_message_is_delayed_for_a_reopened_problem`). The price: the RESOLVED of a second
+/// outage is this much late (scenario `quorum-lost-twice`).
 const RESOLVE_DELAY_MS: i64 = 300_000;
-/// The minimum interval between two edits of a message.
+/// The minimum interval between two edits of a message. Alarms of several nodes within this time
+/// also count as one event. The number is a judgement.
 const CHANGES_EVERY_MS: i64 = 30_000;
-/// During a cluster-wide finding, news that is not worse notifies at most once in this time.
+/// During a cluster-wide finding, news that is not worse notifies at most once in this time. While
+/// corosync stalls, pmxcfs hangs on one node after another for minutes (scenario `stall-of-eight`).
+/// But Ceph can be down for hours, and must not hide all else for that long (test
+/// `lasting_cluster_wide_fault_does_not_hide_news_for_long`). The half hour is a judgement.
 const CLUSTER_WIDE_QUIET_MS: i64 = 1_800_000;
 /// Replaces it for critical findings that have nothing to do with the cluster-wide one. When power
-/// returns, several of them can thus share a message.
+/// returns, several of them can thus share a message (test
+/// `unrelated_faults_that_begin_together_share_a_message`).
 const UNRELATED_QUIET_MS: i64 = 60_000;
 
 /// The cluster state from which alert messages are computed.
@@ -116,6 +129,8 @@ pub(super) fn plan_updates(
     };
 
     let mut updates = planner.plan(&selector.select(groups));
+    // A receiver that was down can have a queue full of warnings. They must not keep out a loss of
+    // quorum (test `full_queue_holds_back_only_warnings`).
     if pending.len() >= MAX_PENDING {
         updates.retain(|update| is_critical_notification(&update.message));
     }
@@ -330,7 +345,8 @@ impl Planner<'_> {
         leads: &[&Lead<'_>],
         top: &Lead<'_>,
     ) -> Update {
-        // The end of a cluster-wide finding was announced, so its return is news again.
+        // The end of a cluster-wide finding was announced, so its return is news again (test
+        // `cluster_wide_fault_that_returns_after_resolved_notifies`).
         let mut update = self.build_update(MessageKind::Again, thread, top, leads);
         for record in &thread.members {
             if record.is_cluster_wide() && !record.is_open() {
@@ -398,8 +414,10 @@ impl Planner<'_> {
         Some(self.build_update(MessageKind::Reminder, thread, top, leads))
     }
 
-    /// Whether a more exact cause has replaced the one that was sent, so that there is something else to do.
-    /// Mail and ntfy never show an edit, so they get one more message for that, and only one.
+    /// Whether a more exact cause has replaced the one that was sent, so that there is something
+    /// else to do: first a storage is down, then the dead port under it is found. Mail and ntfy
+    /// never show an edit, so they get one more message for that, and only one (test
+    /// `vague_alert_gets_its_cause_in_one_more_message`).
     fn has_found_the_cause(&self, thread: &ThreadView<'_>, top: &Lead<'_>) -> bool {
         let (input, sent) = (self.input, thread.sent);
         let (root, Some(last)) = (top.cause.unwrap_or(top.record), thread.last) else {
@@ -445,12 +463,18 @@ impl Planner<'_> {
             || self.is_later_and_wider(lead.record, thread.sent)
     }
 
-    /// Whether a critical finding began long after those already reported, and affects further nodes.
-    /// It is then a new problem, even if it would explain the earlier one.
+    /// Whether a critical finding began long after those already reported, and affects further
+    /// nodes. It is then a new problem, even if it would explain the earlier one.
+    ///
+    /// A loop that begins while one port loses packets explains that loss, and would only edit the
+    /// message about the port (trial `net-loop-after-loss`). A cause that follows within
+    /// [`CAUSE_SETTLES_MS`], or stays on the same nodes, is the same event (test
+    /// `much_later_cause_notifies_if_it_affects_further_nodes`).
     fn is_later_and_wider(&self, record: &FindingRecord, sent: &Thread) -> bool {
         let (problem, notified_ms) = (record.place.problem, sent.notified_unix_ms);
 
-        // A start in the future dates from before the clock was set back.
+        // A start in the future dates from before the clock was set back. Such a finding is old,
+        // and would replace the headline of a newer loss of quorum.
         let since_ms = record.since_unix_ms();
         let is_later = notified_ms < since_ms && since_ms <= self.input.unix_ms;
         if !is_later || record.said.severity != Severity::Critical || record.is_attached() {
@@ -461,6 +485,7 @@ impl Planner<'_> {
         let mut last_start_ms = None;
         for earlier in self.input.problems.records() {
             if earlier.is_part_of(problem) && earlier.since_unix_ms() <= notified_ms {
+                // A finding of the cluster has covered all nodes already.
                 if earlier.subject == Element::Cluster {
                     return false;
                 }
@@ -469,13 +494,17 @@ impl Planner<'_> {
             }
         }
 
-        // A reminder, or a message that an old finding got worse, does not make that finding recent.
+        // A reminder, or a message that an old finding got worse, does not make that finding recent
+        // (test `wider_cause_notifies_even_just_after_an_old_fault_got_worse`).
         let last_start_ms = last_start_ms.unwrap_or(notified_ms);
         last_start_ms.saturating_add_unsigned(CAUSE_SETTLES_MS) < since_ms && !further.is_empty()
     }
 
     /// Whether an effect that began after the last notification has brought harm that none has told
     /// of. Each effect notifies once at most, however many guests follow.
+    ///
+    /// A dead switch is critical from its first message, so the severity cannot show that guests
+    /// have since lost their storage (test `later_effect_that_hurts_guests_notifies_once`).
     fn hurts_more_guests(&self, lead: &Lead<'_>, sent: &Thread) -> bool {
         let Some(since_ms) = lead.harm_since_unix_ms else {
             return false;
@@ -490,6 +519,8 @@ impl Planner<'_> {
                 .hurt
                 .is_empty();
         }
+        // That a node has gone silent proves no harm to its guests, so an edit is enough for it
+        // (scenario `minority-reads-yesterday`).
         let mut guests = lead.record.news(self.input.findings).hurt.iter();
         guests.any(|hurt| hurt.harm != Harm::MayBeOffline && !sent.has_told_of(hurt))
     }
@@ -505,20 +536,24 @@ impl Planner<'_> {
         let is_cluster_wide = self.has_cluster_wide_record(record.place.problem);
         let is_of_node = matches!(record.subject, Element::Node(_));
 
-        // Whichever rule predicts it, only the first reset is news.
+        // Whichever rule predicts it, only the first reset is news. A stopped HA manager and the
+        // watchdog's own warning announce the same reset (scenario `stall-of-eight`).
         if is_of_node && Alarm::of(record).is_countdown && (is_cluster_wide || !is_listed) {
             return !self
                 .has_similar_alarm(record, thread, is_cluster_wide, |alarm| alarm.is_countdown);
         }
 
-        // The cause of an alarm that was already sent is no news, unless it is a loss of quorum.
+        // The cause of an alarm that was already sent is no news, unless it is a loss of quorum
+        // (test `cluster_wide_quorum_loss_notifies_again_after_partial_loss`).
         let is_cause_or_bystander = record.place.under.is_none()
             && !last.is_empty()
             && record.rule.maintenance != InMaintenance::NeverExpected;
         if is_listed || is_cause_or_bystander {
             return false;
         }
-        // Guests that are known to be cut off need no second call from another of their paths.
+        // Guests that are known to be cut off need no second call from another of their paths. Two
+        // swapped cables cut off a guest's storage first, and its network half a minute later
+        // (trial `net-cables-swapped`).
         if matches!(record.subject, Element::Need(..) | Element::Iface(..)) {
             let hurt = &record.news(self.input.findings).hurt;
             let is_told = hurt.iter().all(|guest| thread.sent.has_told_of(guest));
@@ -578,8 +613,11 @@ impl Planner<'_> {
         open.any(|record| record.place.problem == problem && record.is_cluster_wide())
     }
 
-    /// Whether a critical lead is in its problem only because it began during a cluster-wide finding,
-    /// and nobody was notified of it.
+    /// Whether a critical lead is in its problem only because it began during a cluster-wide
+    /// finding, and nobody was notified of it.
+    ///
+    /// A loss of quorum accounts for a node that leaves, but not for a storage that fails (test
+    /// `unrelated_critical_fault_notifies_during_a_cluster_wide_one`).
     fn is_unrelated_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let (record, root) = (lead.record, lead.cause.unwrap_or(lead.record));
         let (input, sent) = (self.input, thread.sent);
@@ -624,6 +662,8 @@ impl Planner<'_> {
         if !root.is_attached() || record.finding(self.input.findings).is_none() {
             return false;
         }
+        // A receiver whose route takes only bonds has not heard of the outage that took these
+        // findings in (test `cluster_wide_fault_on_no_route_hides_nothing`).
         if self.suppressed_cluster_wide.contains(&problem)
             && !notified.any(|known| known.id == root.id || known.is_same_or_counterpart(record))
         {
@@ -636,7 +676,8 @@ impl Planner<'_> {
         )
     }
 
-    /// Whether the thread waits for `top`, which has vanished too and is likely to close after `last`.
+    /// Whether the thread waits for `top`, which has vanished too and is likely to close after
+    /// `last`. A RESOLVED now could be followed by an alert about `top`, which is over too.
     fn waits_for_lead_to_close(&self, top: &Lead<'_>, last: &FindingRecord) -> bool {
         let closed_ms = last.closed_unix_ms.unwrap_or_default();
         top.record.finding(self.input.findings).is_none()
@@ -645,8 +686,12 @@ impl Planner<'_> {
             && is_recent(closed_ms, OUTLIVES_MS.cast_signed(), self.input.unix_ms)
     }
 
-    /// Whether the closing of `last`, the previous headline finding, gets a RESOLVED message although
-    /// `top` is still open.
+    /// Whether the closing of `last`, the previous headline finding, gets a RESOLVED message
+    /// although `top` is still open.
+    ///
+    /// People want to know that quorum is back, even if its cause is not repaired yet (test
+    /// `end_of_the_worst_effect_is_sent_while_its_cause_remains`). The price: RESOLVED is followed
+    /// at once by a message about what remains.
     fn is_end_worth_announcing(
         &self,
         last: &FindingRecord,
@@ -654,14 +699,19 @@ impl Planner<'_> {
         thread: &ThreadView<'_>,
     ) -> bool {
         let is_milder = top.record.rank() < last.rank();
+        // Nodes and even quorum come and go while corosync stalls. None of that ends the outage
+        // (scenario `stall-of-eight`).
         if self.has_cluster_wide_record(top.record.place.problem) {
             return last.is_cluster_wide() && is_milder;
         }
+        // The same fault on several nodes gets one RESOLVED, with the last node (scenario
+        // `one-fault-on-eight`).
         if last.is_same_or_counterpart(top.record) || thread.is_explained_by(top) {
             return false;
         }
 
-        // A loss of quorum can also take over the thread of a finding that outlasts it.
+        // A loss of quorum can also take over the thread of a finding that outlasts it (test
+        // `return_of_quorum_is_sent_while_a_node_stays_down`).
         let is_own_news = thread.sent.last.cause.is_some()
             || last.rule.maintenance == InMaintenance::NeverExpected
             || last.subject == top.record.subject;
@@ -678,7 +728,8 @@ impl Planner<'_> {
         };
 
         if open.iter().all(|record| self.muted.contains(&record.id)) {
-            // Worse news that came through the mute must also be resolved.
+            // Worse news that came through the mute must also be resolved (test
+            // `worse_effect_is_sent_and_resolved`).
             let last = thread.last.filter(|last| !last.is_open())?;
             if open
                 .iter()
@@ -689,7 +740,8 @@ impl Planner<'_> {
             return self.resolve_thread(thread);
         }
 
-        // Without its ledger, a collector sends a finding again. Both alerts must be resolved.
+        // Without its ledger, a collector sends a finding again. Both alerts must be resolved (the
+        // lost ledgers of test `alert_always_arrives_and_is_resolved`).
         let is_duplicate = self.threads.values().any(|other| {
             other.head != thread.head
                 && other.is_open_for(first.place.problem)

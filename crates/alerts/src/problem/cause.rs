@@ -1,4 +1,8 @@
 //! Determines which finding causes which.
+//!
+//! Within one evaluation, [`Causes`] answers that. But a problem lasts for many, in which a cause
+//! can vanish before its effects, or give way to a more exact finding. Neither may turn an effect
+//! into a new problem with its own alert.
 
 use std::collections::BTreeSet;
 

@@ -54,7 +54,9 @@ pub const FIRST_PROVISIONAL: u64 = 1_000_000_000;
 /// The number of closed findings that are still shown; the ledger has them all. Those that can still
 /// come back are kept beyond this, up to [`MAX_RETURNING`].
 pub const MAX_CLOSED: usize = 200;
-/// A finding that returns within this time after its finding closed reopens that finding.
+/// A finding that returns within this time after it closed is reopened, and keeps its problem. Two
+/// outages eight minutes apart are thus one problem (scenario `quorum-lost-twice`). The number is a
+/// judgement.
 pub(crate) const RETURN_MS: i64 = 600_000;
 /// The limit of closed findings that can still come back.
 pub const MAX_RETURNING: usize = 2_000;

@@ -16,7 +16,7 @@ use judge::finding::cause::Causes;
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
 
-/// A repair causes events itself, and their reports can take this long.
+/// A repair causes events itself, and their reports can take this long. The number is a judgement.
 const REPAIR_SHOWS_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Default)]
@@ -47,8 +47,9 @@ impl FindingPast {
         }
     }
 
-    /// Returns when a cause of the count was last found. A cause that was too short for an alert does
-    /// not count: if it keeps coming back, the count is the only news of it.
+    /// Returns when a cause of the count was last found. A cause that was too short for an alert
+    /// does not count: if it keeps coming back, the count is the only news of it (test
+    /// `count_is_sent_if_its_cause_was_too_short_for_an_alert`).
     fn last_explained_ms(&self, count: &Finding, problems: &Problems, now: Now) -> Option<u64> {
         let under = problems
             .open_record_for(count)
@@ -74,7 +75,9 @@ impl FindingPast {
         latest_ms
     }
 
-    /// Leaves out the counts whose cause has been repaired, if nothing has happened since.
+    /// Leaves out the counts whose cause has been repaired, if nothing has happened since. Flaps
+    /// are counted for ten minutes, and would be a new alert right after the RESOLVED of their
+    /// cause (test `count_from_before_a_repair_opens_nothing`).
     pub(super) fn without_outdated<'a>(&self, findings: &'a [Finding]) -> Cow<'a, [Finding]> {
         if self.explained_ms.is_empty() {
             return Cow::Borrowed(findings);

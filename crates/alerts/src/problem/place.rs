@@ -2,6 +2,9 @@
 //!
 //! An effect is in the problem of its cause. A finding without a cause joins a cluster-wide critical
 //! problem, or one that is the same problem. Only otherwise does it get the next number.
+//!
+//! Each problem notifies by itself, so too many bury the news, and too few hide a second fault.
+//! Where no finding explains another, only their times tell whether they belong together.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +16,17 @@ use super::{
 use health::element::Element;
 use judge::finding::{Finding, Severity};
 
-/// A problem that began this recently can be the first sign of a cause, or of a cluster-wide finding.
+/// A problem that began this recently can be the first sign of a cause, or of a cluster-wide
+/// finding. pmxcfs hangs half a minute before corosync's stalled membership is found (scenario
+/// `stall-of-eight`). The five minutes are a judgement.
 const FIRST_SIGN_MS: i64 = 300_000;
 /// The same finding on two nodes is one problem if it begins within this time, plus the interval at
-/// which its facts are read.
+/// which its facts are read (scenario `one-fault-on-eight`). The minute is a judgement.
 const SAME_TIME_MS: u64 = 60_000;
-/// Replaces `SAME_TIME_MS` for the loss of a node, and for the ports of one node.
+/// Replaces `SAME_TIME_MS` for the loss of a node, and for the ports of one node. A second node
+/// that dies 20 s after the first needs its own alert (scenario `two-nodes-die`). So does a port
+/// that fails later than its neighbours (test
+/// `ports_of_a_node_are_one_problem_only_if_they_fail_together`).
 const SAME_MOMENT_MS: u64 = 10_000;
 
 pub(super) struct Placer<'a> {
@@ -41,7 +49,9 @@ impl Placer<'_> {
         // The problem that takes the finding in, as an effect or as a bystander.
         let host = match cause {
             Some(cause) => Some(cause.place.problem),
-            // The cause of a cluster-wide finding is no bystander, and keeps the problem after it.
+            // The cause of a cluster-wide finding is part of its problem, and keeps that
+            // afterwards. Votes that are lowered by hand outlast the loss of quorum (scenario
+            // `expected-one`).
             None => self
                 .cluster_wide_problem_for(finding, self.now_unix_ms)
                 .filter(|number| self.problem_explained_by(finding) != Some(*number)),
@@ -172,8 +182,8 @@ impl Placer<'_> {
             .all(|record| finder.explains(finding, record, problems, self.past))
     }
 
-    /// Returns the problem of a milder finding that this one replaces, as when a degraded bond loses
-    /// its last port.
+    /// Returns the problem of a milder finding that this one replaces, as when a degraded bond
+    /// loses its last port (test `degraded_bond_is_not_resolved_by_losing_its_last_port`).
     fn problem_made_worse_by(&self, finding: &Finding) -> Option<Number> {
         // A node or a cluster can have unrelated findings.
         if !is_acute(finding.rule) || matches!(finding.subject, Element::Cluster | Element::Node(_))
@@ -220,8 +230,9 @@ impl Placer<'_> {
         None
     }
 
-    /// Returns a critical problem in which another port of the node has just got the same finding, as
-    /// when their cables are swapped or their card fails. The harm at this port can take longer to show.
+    /// Returns a critical problem in which another port of the node has just got the same finding,
+    /// as when their cables are swapped or their card fails. The harm at this port can take longer
+    /// to show (trial `net-cables-swapped`).
     fn problem_of_other_port(&self, finding: &Finding) -> Option<Number> {
         let Element::Iface(node, _) = &finding.subject else {
             return None;

@@ -1,5 +1,8 @@
-//! Decides whether a finding whose finding has vanished is over. Good news needs evidence: its
-//! witnesses must have read their facts again, and its element must work.
+//! Decides whether a finding that has vanished is over. Good news needs evidence: its witnesses
+//! must have read their facts again, and its element must work.
+//!
+//! A finding also vanishes when things get worse. Its node goes silent, or a degraded bond loses
+//! its last port. A RESOLVED would then send people back to bed.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +60,8 @@ pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> Reco
         return works;
     }
 
-    // A culprit, such as the interface of a VPN, is never seen to work. Its victims decide instead.
+    // A culprit, such as the interface of a VPN, is never seen to work. Its victims decide instead
+    // (trial `repair-vpn-takes-route`).
     let mut victims = record
         .said
         .touched

@@ -1,5 +1,8 @@
 //! The limit on open findings. It applies to each rule and each set of reporting nodes separately,
 //! and critical findings count apart from others. So a flood takes only its own places.
+//!
+//! A node with a stolen key can invent any number of findings. With one limit for all, it could
+//! keep the real ones out (test `flood_from_one_node_takes_only_its_own_share`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

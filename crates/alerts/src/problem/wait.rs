@@ -20,9 +20,13 @@ use judge::scene::Scene;
 /// The minimum age of a finding that opens a problem. All effects of one cause arrive within this time.
 pub const WINDOW_MS: u64 = 300;
 
-/// The longest time that an effect is delayed while its cause is too new to open a problem.
+/// The longest time that an effect is delayed while its cause is too new to open a problem. Without
+/// this wait, an effect with a shorter delay would be a problem of its own. The minute is a
+/// judgement.
 pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
-/// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
+/// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay. A loss of quorum
+/// must not wait for a cause with a long delay (test `urgent_finding_is_sent_under_any_cause`). The
+/// price: the first message can lack the cause.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
 
 /// A source that is read at least this often repeats its reading within the usual delays.
@@ -44,18 +48,23 @@ const INTERMITTENT_EXTRA_MS: u64 = 5_000;
 /// How long a critical finding must last before an alert is sent. Corosync needs that long for a new
 /// membership, and an earlier alert would be followed by a second one about quorum (trial `tie`).
 const CRITICAL_LASTS_MS: i64 = 20_000;
-/// Replaces it if guests are hurt. A card that `ifreload` resets, or a switch's failover, is back sooner.
+/// Replaces it if guests are hurt. A card that `ifreload` resets, or a switch's failover, is back
+/// sooner. Scenario `guest-cut-off-briefly` must stay quiet for 5 s, and `guest-cut-off` must be
+/// sent within 15 s.
 const HURTS_MS: i64 = 10_000;
-/// How long a finding below critical severity must last before an alert is sent.
+/// How long a finding below critical severity must last before an alert is sent. Nothing has
+/// stopped, and a fault that is over by then needs nobody. The minute is a judgement.
 const WARNING_LASTS_MS: i64 = 60_000;
-/// Replaces it if running guests feel the finding.
+/// Replaces it if running guests feel the finding. A lowered MTU is only a warning, but it hangs
+/// the open connections to a storage (scenario `storage-mtu-lowered`).
 const TROUBLES_MS: i64 = 10_000;
 
 /// The late events of all nodes arrive within this time, and then make one message.
 const HISTORY_ARRIVES_MS: i64 = 20_000;
 
-/// A node that was cut off has stale news when it returns: pvestatd needs two rounds to see a storage
-/// again (test `old_reading_of_a_returning_node_opens_nothing`). The price: a new fault in that time is told this much later.
+/// A node that was cut off has stale news when it returns: pvestatd needs two rounds to see a
+/// storage again (test `old_reading_of_a_returning_node_opens_nothing`). The price: a new fault in
+/// that time is reported this much later.
 const CATCHES_UP_MS: u64 = 30_000;
 
 /// The ages of the findings, which decide when they open a problem.
@@ -78,7 +87,9 @@ struct Age {
     places: BTreeSet<Element>,
     /// The age of the findings that it has replaced, or the wait of the software that reported it.
     head_start_ms: u64,
-    /// Whether it has been the effect of another kind of finding, such as a reboot. That is no early sign.
+    /// Whether it has been the effect of another kind of finding, such as a reboot. Its age then
+    /// does not pass to a successor: the last link that comes up after a reboot would be sent at
+    /// once (test `effect_of_a_reboot_gives_no_head_start`).
     was_explained: bool,
 }
 
@@ -135,9 +146,10 @@ impl Ages {
         }
     }
 
-    /// Passes the age of a finding that has just vanished to the new ones at its places. A flapping link
-    /// first shows between two nodes, then at one port, then in the whole network. If each of these
-    /// restarted the wait, the alert might never be sent.
+    /// Passes the age of a finding that has just vanished to the new ones at its places. A flapping
+    /// link first shows between two nodes, then at one port, then in the whole network. If each of
+    /// these restarted the wait, the alert might never be sent (test
+    /// `fault_that_changes_its_subject_does_not_wait_again`).
     fn hand_over(&mut self, rule: RuleId, places: &BTreeSet<Element>, lasted_ms: u64) {
         for ((own_rule, _), age) in &mut self.ages {
             let is_new = age.since_ms == Some(self.updated_ms);
@@ -210,8 +222,9 @@ impl Ages {
             && is_confirmed(finding, self.found_for_ms(finding, scene), scene)
     }
 
-    /// Whether the finding keeps coming and going. Each return restarts its delay, so a node could
-    /// otherwise hide a finding by alternating between two reports.
+    /// Whether the finding keeps coming and going. Each return restarts its delay, so one node
+    /// could otherwise hide a loss of quorum for ever by alternating between two reports (test
+    /// `finding_that_keeps_returning_opens_a_problem`). The four constants for this are judgements.
     fn is_intermittent(&self, finding: &Finding) -> bool {
         let needed_ms = finding.delay.ms().saturating_add(INTERMITTENT_EXTRA_MS);
         self.age_of(finding)
@@ -220,7 +233,9 @@ impl Ages {
 }
 
 /// Whether a finding that appeared `found_for_ms` ago needs no further reading. Waiting does not
-/// confirm a single reading of a slow source, because that would only get older.
+/// confirm a single reading of a slow source, because that would only get older. A clock that was
+/// read once at boot would raise an alarm, although chrony has long found its server (test
+/// `only_a_repeated_reading_opens_a_problem`).
 fn is_confirmed(finding: &Finding, found_for_ms: u64, scene: &Scene<'_>) -> bool {
     if finding.delay == Delay::AT_ONCE
         || finding.evidence.is_empty()

@@ -1,4 +1,9 @@
 //! Decides the next transitions from the current findings.
+//!
+//! Findings are computed from scratch in each evaluation. They flicker, move to another subject
+//! while a fault spreads, and vanish when their node goes silent. People need problems that stay
+//! the same meanwhile. So each kind of change has a timer: to open, to leave a cause, to store a
+//! new text, and to close. Bad news counts soon, but good news must last.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,23 +28,28 @@ use judge::finding::{Finding, Severity};
 use judge::rule;
 use judge::scene::Scene;
 
-/// The time for which a finding must be absent before its finding closes.
+/// The time for which a finding must be absent before it closes. A fault that returns sooner sends
+/// neither a RESOLVED nor a second alert. The number is a judgement. The price: each RESOLVED is
+/// this much late (scenario `switch-blinks`).
 const MIN_ABSENCE_MS: u64 = 30_000;
-/// The number of reopenings within [`RETURN_MS`] at which a finding counts as flapping. It then closes
-/// only after its finding has been absent for [`RETURN_MS`].
+/// The number of reopenings within [`RETURN_MS`] at which a finding counts as flapping. It then
+/// closes only after it has been absent for [`RETURN_MS`] (test
+/// `flapping_fault_stays_one_open_problem`).
 const FLAPS: usize = 3;
-/// The longest time that a finding without a finding waits for its degraded element. Flaps and errors
-/// are forgotten sooner.
+/// The longest time that a vanished finding waits for its degraded element. Flaps and errors are
+/// forgotten sooner, so an element that is still degraded has another fault (test
+/// `fault_of_a_degraded_element_is_explained_and_ends_without_good_news`).
 const DEGRADED_MS: u64 = 900_000;
 /// The minimum interval between two stored changes of a finding's text. A change of severity or
 /// prediction is stored at once.
 const CHANGES_EVERY_MS: u64 = 600_000;
 
 /// The longest time that a cause stays open waiting for its effects to close. It closes after them
-/// so that no effect shows up as a separate problem.
+/// so that no effect shows up as a separate problem. The number is a judgement.
 pub(crate) const OUTLIVES_MS: u64 = 150_000;
 
 /// How long a finding must no longer be explained by its cause before it is detached from it.
+/// [`ProblemWatch::change_causes`] says why. The number is a judgement.
 const LEAVES_MS: u64 = 12_000;
 /// A smaller difference between the two clocks does not count as a jump.
 const CLOCK_JUMP_MS: u64 = 1_000;
@@ -313,8 +323,9 @@ impl ProblemWatch {
         changes
     }
 
-    /// Judges whether a finding without a finding has recovered. After a collector restart, a count
-    /// stays unconfirmed for one counting window.
+    /// Judges whether a vanished finding has recovered. A collector that has restarted counts flaps
+    /// and errors from zero, so a count stays unconfirmed for one counting window (test
+    /// `restart_does_not_resolve_a_rate_before_it_is_counted_again`).
     fn assess_recovery(
         &self,
         record: &FindingRecord,
@@ -398,7 +409,7 @@ impl ProblemWatch {
         }
     }
 
-    /// Returns the findings without an open finding that can open one now.
+    /// Returns the findings that are not open yet, and can open now.
     fn ready_findings<'a>(
         &mut self,
         problems: &Problems,
@@ -727,7 +738,7 @@ impl Timers {
     }
 }
 
-/// Returns the details of a finding without a finding, once its prediction has ended.
+/// Returns the details of a vanished finding, once its prediction has ended.
 fn details_after_prediction(record: &FindingRecord, scene: &Scene<'_>) -> Option<ProblemDetails> {
     let prediction = record.said.prediction.as_ref()?;
     let news = prediction.outcome(scene.cluster, scene.now, &record.resets)?;
