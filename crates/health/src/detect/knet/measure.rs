@@ -14,13 +14,15 @@ use crate::world::World;
 use crate::world::knet::{self, NodePair};
 use crate::world::membership::{name_of, names};
 
-/// How long the pings that were lost during a change of membership stay in the recent loss.
+/// How long the pings that were lost during a change of membership stay in the recent loss. It must
+/// outlast the three minutes over which an agent counts them.
 const REGROUPING_MS: u64 = 300_000;
 /// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
 /// encryption it is 103 of 1500 bytes.
 const KNET_HEADERS_BYTES: u32 = 200;
 /// The MTU that knet assumes for a path it has not measured yet, before subtracting its headers. No
-/// real IP path is this narrow. knet measures one path at a time, which can take minutes.
+/// real IP path is this narrow. knet measures one path at a time, which can take minutes (test
+/// `ignores_overhead_manual_limit_and_unmeasured_path`).
 const UNMEASURED_BYTES: u32 = 522;
 
 /// For each connection, the value that each of its ends reports. Higher is worse.
@@ -80,6 +82,9 @@ pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
         for (id, link, _) in knet::statistics(node, "connected") {
             let changes = match (name_of(conf, id), knet::transitions(node, id, link)) {
                 (Some(peer), Some(past)) => {
+                    // A reboot or a restart of corosync takes a link down too (tests
+                    // `repeated_reboots_are_not_flapping` and
+                    // `restarts_of_corosync_neither_count_nor_hide_flapping`).
                     knet::unexplained_changes(node, &peer, past, window_ms) as u64
                 }
                 _ => 0,
@@ -110,7 +115,9 @@ pub(super) fn losses<'a>(world: &World<'a>, limit: u64) -> Measures<'a> {
         return measures;
     }
 
-    // An agent reports only sustained loss, and none for a link that a heavy loss has taken down.
+    // An agent reports only sustained loss, and none for a link that a heavy loss has taken down. A
+    // link that has changed its state thus gets the value 1: too little for a fault, but enough to
+    // help place one.
     let hints = collect(world, |node| {
         let peers = knet::peers(node);
         peers
@@ -139,10 +146,13 @@ pub(super) fn losses<'a>(world: &World<'a>, limit: u64) -> Measures<'a> {
 }
 
 /// Returns whether `node` has just lost or regained a node outside `pair` on the same link. It then
-/// counts unanswered pings to healthy peers too, which says nothing about the network between them.
+/// counts unanswered pings to healthy peers too, which says nothing about the network between them
+/// (test `ignores_loss_that_follows_the_failure_of_a_third_node`). The price: real loss in that
+/// time is reported up to [`REGROUPING_MS`] late.
 ///
-/// Loss itself takes links down briefly. So the pair still counts if its own link went down too, and
-/// the other link has a sustained loss: the agent reports none for a peer that left.
+/// Loss itself takes links down briefly. So the pair still counts if its own link went down too,
+/// and the other link has a sustained loss: the agent reports none for a peer that left (test
+/// `counts_loss_that_makes_the_links_flap`).
 fn is_regrouping(world: &World<'_>, node: &FreshNode<'_>, pair: &NodePair) -> bool {
     let Some(conf) = world.nodelist() else {
         return false;

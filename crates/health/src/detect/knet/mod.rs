@@ -1,5 +1,12 @@
 //! The faults of corosync's connections. knet's pings are probes like any other, whether they show a
 //! link that is down, one-way, unstable, slow, lossy or narrow.
+//!
+//! knet measures each pair of nodes, so one bad port of eight nodes shows as seven bad connections,
+//! and a bad switch as up to 28. They must become one fault at that port or switch. But the nodes
+//! report one after another, and loss hits the pairs by chance, so the first reports often point to
+//! the wrong place. Backups and migrations also raise latency and loss on a healthy network.
+//! [`Survey::places`] finds the place, and [`Survey::delay`] says how long to wait for better
+//! evidence.
 
 mod measure;
 
@@ -26,13 +33,20 @@ use crate::world::port;
 use crate::world::transfer::{self, Transfer};
 use measure::Measures;
 
+/// The share of lost pings from which a connection is lossy. The number is a judgement.
 const LOSSY_PERMILLE: u64 = 10;
+/// The time over which an agent counts lost pings: `MAX_INTERVALS` in its `pings/loss.rs`.
 const LOSS_WINDOW_MS: u64 = 180_000;
-/// Ordinary traffic fills a switch's queue for some milliseconds. Latency from this value has another
-/// cause.
+/// Ordinary traffic fills a switch's queue for some milliseconds. Latency from this value has
+/// another cause. A harmless transfer causes 5 ms (trial `transfer-on-spare-link`), and must not be
+/// an alarm. The price: a link that is really slow, but below this value, is reported after
+/// [`Delay::TREND`].
 const QUEUE_US: u64 = 10_000;
-/// TCP slows down when a queue overflows, so a transfer causes less loss than this.
+/// TCP slows down when a queue overflows, so a transfer causes less loss than this. The one in
+/// trial `seed-77027-stock` costs about 4 % of the test packets.
 const OVERFLOW_PERMILLE: u64 = 100;
+/// The time that the threshold `retransmits` refers to. The counter adds up for as long as corosync
+/// runs, so only its rise counts (test `reports_rising_counter_but_not_a_high_one`).
 const RETRANSMIT_WINDOW_MS: u64 = 600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +112,7 @@ impl<'s> Survey<'s, '_> {
         let ends = self.measures.get(pair)?;
         let values = ends.values().copied();
         match self.mode {
+            // A link that one end still has is one-way, and not down (test `ignores_one_way_link`).
             Mode::Down => values.min(),
             Mode::OneWay => (ends.len() == 2).then(|| u64::from(values.sum::<u64>() == 1)),
             Mode::Flaps | Mode::Slow | Mode::Lossy | Mode::Narrow => values.max(),
@@ -111,7 +126,8 @@ impl<'s> Survey<'s, '_> {
                 continue;
             };
 
-            // A loss below the limit is no fault, but it helps to place one.
+            // A loss below the limit is no fault, but it helps to place one (test
+            // `small_loss_to_another_peer_shows_the_port`).
             let has_failed = value >= self.limit || (self.mode == Mode::Lossy && value > 0);
             let delivery = if has_failed {
                 Delivery::Lost
@@ -213,8 +229,9 @@ impl<'s> Survey<'s, '_> {
         found
     }
 
-    /// Whether a connection loses far less than the `explained` ones of its link. Pings to healthy peers
-    /// get lost too while a node struggles.
+    /// Whether a connection loses far less than the `explained` ones of its link. Pings to healthy
+    /// peers get lost too while a node struggles, and would be a second fault (test
+    /// `names_the_node_despite_a_clean_link_and_a_stray_loss`). The factor is a judgement.
     fn is_side_effect(&self, pair: &NodePair, explained: &BTreeSet<NodePair>) -> bool {
         let worst = explained.iter().filter_map(|pair| self.value(pair)).max();
         explained.iter().any(|other| other.link == pair.link)
@@ -306,6 +323,7 @@ impl<'s> Survey<'s, '_> {
                 .keys()
                 .filter(|pair| links.contains(&pair.link) && self.value(pair).is_some()),
         );
+        // One port can account for one or two pairs, so they do not show that a network has failed.
         let is_whole_network = !place.is_at_ends && known.len() >= 3 && known.len() == pairs.len();
 
         let at = match (&place.extent, pairs.first()) {
@@ -406,6 +424,8 @@ impl<'s> Survey<'s, '_> {
         }
     }
 
+    /// Returns how long the fault must last. It waits while ordinary work can be the cause, or
+    /// while further reports can move it to another place.
     fn delay(&self, fault: &KnetFault) -> Delay {
         let world = self.world;
         let mut reports = Vec::new();
@@ -426,14 +446,17 @@ impl<'s> Survey<'s, '_> {
         let is_cut_off = matches!(&fault.place.extent, Extent::Node(name) if self.has_only_bad_connections(name));
 
         match fault.trouble {
-            // A node without any link is about to leave the membership, which is the news.
+            // A node without any link is about to leave the membership, which is the news. Its
+            // links then open as an effect of that (scenario `node-loses-power`).
             KnetTrouble::Down { .. } if is_cut_off => {
                 Delay::PINGS_NOTICE.after_timer(reforming_ms(&world.nodes))
             }
             KnetTrouble::Down { .. } => Delay::PINGS_NOTICE,
-            // The two ends of a link notice a change at different times.
+            // The two ends of a link notice a change at different times, so each link that fails or
+            // returns is one-way for a moment.
             KnetTrouble::OneWay(_) => Delay::SPREAD,
-            // A transfer fills queues until it ends.
+            // A transfer fills queues until it ends. Not every transfer is a task of Proxmox, so a
+            // low latency waits without one too (trial `transfer-on-spare-link`).
             KnetTrouble::Slow { us }
                 if us < QUEUE_US
                     || (fault.transfer.is_some()
@@ -441,15 +464,22 @@ impl<'s> Survey<'s, '_> {
             {
                 Delay::TREND
             }
+            // Some ends have not reported it. Their next reading shows the extent (test
+            // `waits_longer_while_only_one_end_reports_it`).
             KnetTrouble::Slow { .. } if reports.len() < 2 * fault.pairs.len() => Delay::LASTING,
             KnetTrouble::Slow { .. } => Delay::SPREAD,
+            // A transfer overflows the queue of a full port until it ends. The price: a bad cable
+            // at such a port is reported as late.
             KnetTrouble::Lossy { permille }
                 if permille < OVERFLOW_PERMILLE && port::has_congestion(world, &fault.place) =>
             {
                 Delay::TREND
             }
-            // Loss between other pairs would show the node at fault.
+            // Either node of a single pair can be at fault. Loss between other pairs would show
+            // which (test `waits_for_other_pairs_only_if_there_are_any`).
             KnetTrouble::Lossy { .. } if fault.pairs.len() < 2 && has_more_pairs => Delay::LASTING,
+            // The node at fault is known, and only a second witness is missing (test
+            // `waits_less_if_one_node_reports_several_peers`).
             KnetTrouble::Lossy { .. } if BTreeSet::from_iter(reports).len() < 2 => Delay::SPREAD,
             KnetTrouble::Narrow { .. } => KnetFault::NARROW_DELAY,
             KnetTrouble::Lossy { .. } | KnetTrouble::Flaps(_) | KnetTrouble::Retransmits(_) => {
