@@ -16,7 +16,9 @@ use crate::element::Element;
 use crate::fault::{Fault, Intruder, Kind, NetworkFault};
 use crate::world::World;
 
-/// How long a node's peers can report a hardware address that it has given up.
+/// How long a node's peers can report a hardware address that it has given up. A bridge can change
+/// its address, and the old one must not pass for another machine (test
+/// `mac_that_a_bridge_gave_up_is_foreign_only_if_it_keeps_answering`).
 const FORMER_MAC_MS: u64 = 600_000;
 
 /// The hardware addresses that answer for one IP address, and the nodes that saw them.

@@ -1,4 +1,8 @@
 //! The faults of a bond, and those of its ports that only the bond shows.
+//!
+//! A bond hides the failure of a port, and its own status says little. One mistake also shows in
+//! several ways: a port without an LACP partner gets another aggregator, and then churns. Only the
+//! first cause is reported for each port.
 
 use std::collections::{BTreeMap, BTreeSet};
 

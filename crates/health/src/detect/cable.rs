@@ -1,6 +1,10 @@
 //! Decides which ports should have a link, and pairs the ends of a cable between two nodes.
 //!
 //! A bond stands for its ports, unless they lead straight to another node.
+//!
+//! Most nodes have unused ports, so a missing link alone is no fault. And in a mesh, a port also
+//! loses its link when the node at the other end loses power. That must be reported as a dead node,
+//! and a cut cable as one fault and not two.
 
 use std::collections::BTreeSet;
 

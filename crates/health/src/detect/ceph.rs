@@ -18,7 +18,8 @@ use crate::world::ceph::{self, is_usual, osds_down, waits_for_ceph};
 /// The flags with which Ceph accepts no writes.
 const STOPPING_FLAGS: [&str; 2] = ["pausewr", "full"];
 
-/// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it.
+/// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it
+/// (test `averages_after_a_reboot_are_ignored`).
 const AFTERMATH_MS: u64 = 1_200_000;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {

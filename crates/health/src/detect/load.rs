@@ -10,10 +10,11 @@ use crate::cluster::FreshNode;
 use crate::fault::{Fault, HostFault, Kind, Shortage};
 use crate::world::World;
 
-/// The load per CPU thread from which processes queue for the whole node's CPUs.
+/// The load per CPU thread from which processes queue for the whole node's CPUs. This limit and the
+/// next two are judgements.
 const LOAD_PER_THREAD: f64 = 2.0;
 /// Processes that wait for a disk count as load. This many are a queue, unless a large node has
-/// that load with half of its CPUs idle.
+/// that load with half of its CPUs idle (test `ordinary_load_of_a_large_node_is_no_queue`).
 const IO_QUEUE: f64 = 8.0;
 /// Memory is short if less than one part in this many is available.
 const MEMORY_PARTS: u64 = 10;

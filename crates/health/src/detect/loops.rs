@@ -191,13 +191,15 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
         }
     }
 
-    // A single node may have failed for a reason of its own.
+    // A single node may have failed for a reason of its own (test
+    // `one_silent_node_does_not_make_a_flood_harmful`).
     let cut_off = agents_cut_off(world, &fault);
     if cut_off.len() > 1 {
         fault.cut_off = cut_off;
     }
 
-    // Unless frames come back too, loss at one port is that port's own fault.
+    // Unless frames come back too, loss at one port is that port's own fault (test
+    // `flood_does_not_turn_latency_or_one_bad_port_into_a_loop`).
     let enough_nodes = if has_own_frames || !fault.returned_guests.is_empty() {
         1
     } else {
@@ -208,8 +210,10 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
     Some(fault)
 }
 
-/// Whether paths of the looped network drop out, and no single node can be the reason. The localiser
-/// blames nothing for that, because a firewall looks the same. But beside the signs of a loop, it is one.
+/// Whether paths of the looped network drop out, and no single node can be the reason. The
+/// localiser blames nothing for that, because a firewall looks the same. But beside the signs of a
+/// loop, it is one. A loop that spares corosync can show no other loss (trial
+/// `net-management-loop`).
 fn has_dropouts(world: &World<'_>, looped: &LoopFault) -> bool {
     let mut pairs = Vec::new();
     for node in &world.nodes {

@@ -1,4 +1,9 @@
 //! Turns the places at which echo tests, frame tests or the traffic of guests fail into faults.
+//!
+//! The localiser blames ends: a port in one VLAN, for one size of packet. One bad cable fails at
+//! many of those, and on the way to each server too. This module joins them to one fault for each
+//! place, and tells from the pattern what is wrong there: loss, a missing VLAN, a small MTU or a
+//! detour.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +22,8 @@ use crate::world::usage::is_idle_storage;
 use crate::world::{World, port};
 use facts::network::stack::Failover;
 
-/// A server gets so few test packets that its loss still shows this long after a repair.
+/// A server gets so few test packets that its loss still shows this long after a repair. It would
+/// be a second problem once the port's own has ended (trial `repair-storage-slight-loss`).
 const SERVER_LOSS_LINGERS_MS: u64 = 120_000;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
@@ -171,7 +177,8 @@ fn add_server(
             }
         }
     }
-    // A router may drop its answers, so only the loss of a single bond counts.
+    // A router may drop its answers, so only the loss of a single bond counts (test
+    // `loss_to_the_gateway_counts_only_on_one_node_with_lacp`).
     if storage.is_none() && !(is_gateway && bond.is_some()) {
         return;
     }

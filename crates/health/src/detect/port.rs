@@ -20,11 +20,16 @@ use crate::world::{World, linux_bond_of};
 const ERROR_WINDOW_MS: u64 = 600_000;
 /// Their share is also taken over this time, so that earlier traffic does not hide a new fault.
 const NEW_ERRORS_MS: u64 = 120_000;
-/// Errors are rare if there are more frames than this for each.
+/// Errors are rare if there are more frames than this for each. A busy port reaches any fixed count
+/// without harm, so rare errors are only shown (test `errors_count_as_a_share_of_the_traffic`). The
+/// share is a judgement.
 const FRAMES_PER_ERROR: u64 = 10_000;
-/// Short outages are counted over this many flap windows.
+/// Short outages are counted over this many flap windows, which is an hour by default (test
+/// `reports_a_short_outage_every_few_minutes`). Long ones do not count: a switch can be rebooted
+/// several times in an hour (test `ignores_reboots_of_the_switch`).
 const SLOW_FLAP_WINDOWS: u64 = 6;
-/// The number of reports with an overflow that is more than a burst. They are about a minute apart.
+/// The number of reports with an overflow that is more than a burst. They are about a minute apart
+/// (test `ignores_drops_in_a_burst_or_on_a_fast_card`).
 const LASTING_OVERFLOWS: u64 = 3;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {

@@ -18,7 +18,9 @@ use crate::world::membership::{
 };
 use crate::world::presence::Standing;
 
-/// The longest time that a shutdown and a boot take. After that, the node's absence is unexpected.
+/// The longest time that a shutdown and a boot take. After that, the node's absence is unexpected
+/// (scenario `shut-down-and-forgotten`). The number is a judgement. The price: a node that does not
+/// come back from a reboot is reported this much late.
 const RETURNS_WITHIN_MS: u64 = 900_000;
 
 /// The longest ordinary pause of a shutdown. A guest has three minutes to stop, and a new HA master
@@ -26,7 +28,7 @@ const RETURNS_WITHIN_MS: u64 = 900_000;
 const PAUSE_MS: i64 = 300_000;
 /// The longest pause while a task runs, such as the stop of a guest with a long timeout.
 const TASK_MS: i64 = 900_000;
-/// The longest pause while one guest migrates.
+/// The longest pause while one guest migrates. Like `TASK_MS`, it is a judgement.
 const MIGRATION_MS: i64 = 7_200_000;
 /// A younger task does not count: HA repeats a migration that fails every few seconds.
 const WORKS_AFTER_MS: i64 = 30_000;
@@ -182,7 +184,7 @@ fn down_before(world: &World<'_>, node: &NodeName) -> Vec<NodeName> {
 }
 
 /// Finds a shutdown that makes no progress. The total time says nothing: a node with many guests
-/// takes long to move them.
+/// takes long to move them (scenario `shutdown-hangs`).
 fn hung_shutdown(node: &FreshNode<'_>) -> Option<Fault> {
     let since_unix_ms = node.node.past.shutdown_progress?.at_unix_ms;
 

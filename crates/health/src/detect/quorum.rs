@@ -1,4 +1,9 @@
 //! Quorum that is lost, split or forced, and a membership that never completes.
+//!
+//! A loss of quorum is the most urgent alert, because watchdogs reset nodes a minute later. But
+//! nodes also report it in ordinary work: a corosync that starts is alone at first, and the nodes
+//! learn of a new membership one after another. So the delay depends on what else is known: one
+//! second if nothing suggests a restart, and up to two minutes after a boot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +31,14 @@ use crate::world::{World, qdevice};
 
 /// Corosync tells all nodes of a new membership within this time.
 const MEMBERSHIP_COMMITS: Delay = Delay::timer(1_000);
-/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports.
+/// The time that a booted node gets to join. Spanning tree and LACP can block its corosync ports
+/// (test `rebooted_node_gets_time_to_join`).
 const BOOT_JOINS_MS: u64 = 120_000;
 /// The time that corosync gets to form a membership after the network of all nodes has come back.
 const NETWORK_RETURNS_MS: u64 = 15_000;
-/// Once all nodes have been silent for this long, `cluster-out-of-sight` has sent its alert.
+/// Once all nodes have been silent for this long, `cluster-out-of-sight` has sent its alert. A
+/// shorter outage must not wait, because nobody has heard of it (test
+/// `waits_only_for_the_end_of_an_outage_that_was_alerted`).
 const ALERTED_SILENCE_MS: u64 = 25_000;
 
 /// Completing a membership takes milliseconds, but its line can take 15 s to be reported.
@@ -251,7 +259,8 @@ fn cluster_delay(world: &World<'_>, reporters: &[&NodeName]) -> Delay {
 }
 
 /// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
-/// Agents can reconnect seconds before corosync has its membership back.
+/// Agents can reconnect seconds before corosync has its membership back (scenario
+/// `only-switch-reboots`).
 fn is_network_returning(world: &World<'_>, reporters: &[&NodeName]) -> bool {
     world.cluster.nodes.values().all(|node| {
         let is_just_back = node.past.last_return.is_some_and(|back| {
@@ -264,7 +273,7 @@ fn is_network_returning(world: &World<'_>, reporters: &[&NodeName]) -> bool {
 }
 
 /// Returns how long to wait before reporting lost quorum. Without a spare vote, every restart of
-/// corosync costs quorum for a few seconds.
+/// corosync costs quorum for a few seconds (scenario `corosync-of-two`).
 fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
     // Corosync can fail with an unclassified error while it exits.
     let may_be_exiting = |node| corosync_failure(node) == Some(ReadErrorKind::Other);

@@ -1,4 +1,8 @@
 //! Finds paths on which an expected answer stays out: that of the gateway, or of a silent node.
+//!
+//! Silence has harmless causes. A router can ignore pings, and an agent can stop on a healthy node.
+//! So each fault here needs a further sign, such as a failed ARP request, or other nodes that still
+//! get their answers.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,8 +126,9 @@ fn unrouted_cable(world: &World<'_>) -> Option<Fault> {
     Some(fault.seen_by(&nodes, Family::Routes))
 }
 
-/// Whether a gateway has stopped answering this node's echo tests, while it answers all those of the
-/// others. A filter would hit them too, and so would a limit on its answers.
+/// Whether a gateway has stopped answering this node's echo tests, while it answers all those of
+/// the others. A filter would hit them too, and so would a limit on its answers (test
+/// `gateway_that_ignores_one_node_is_lost_for_it`).
 fn is_ignored_by(world: &World<'_>, node: &FreshNode<'_>, gateway: IpAddr) -> bool {
     let is_filtered = node
         .known_echoes()

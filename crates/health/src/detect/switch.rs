@@ -16,14 +16,15 @@ use crate::fault::{Fault, Kind, LinkFault, NetworkFault, SwitchFault, SwitchSymp
 use crate::world::membership::lacks_quorum;
 use crate::world::{Bond, PortSignal, SwitchPort, World};
 
-/// Ports that lose carrier within this time count as one event.
+/// Ports that lose carrier within this time count as one event. Without LLDP, only that shows a
+/// common switch (scenario `three-switches`). This window and the next are judgements.
 const TOGETHER_MS: u64 = 5_000;
 /// Nodes whose last messages are this close count as going silent together.
 const SILENT_TOGETHER_MS: u64 = 10_000;
 /// The placeholder for an unknown switch's name.
 const UNKNOWN: &str = "not known";
 /// The number of nodes that must lose a port together for the switch to be blamed, even if other
-/// ports of that switch are up.
+/// ports of that switch are up. The number is a judgement.
 const MANY: usize = 3;
 
 /// How a switch fails, and the ports that fail with it.

@@ -83,7 +83,7 @@ pub enum Element {
 pub enum CollectorPart {
     /// The ledger, on SQLite or on PostgreSQL.
     Store,
-    /// What the store has held.
+    /// The records in the store. Their fault is that the database has gone back to an older state.
     History,
     /// One of the collectors that share a store.
     Member(String),

@@ -21,7 +21,9 @@ crate::rules! {
     COLLECTOR_BUG: "collector-bug", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
 }
 
-/// The time that a member gets for a reboot, as after its own updates. The others do its work meanwhile.
+/// The time that a member of a collector gets for a reboot, as after its own updates. The others do
+/// its work meanwhile. The number is a judgement: no recording has such a reboot. The price: a
+/// member that is really dead is reported this much late.
 const REBOOT_MS: u64 = 120_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

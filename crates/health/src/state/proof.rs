@@ -1,4 +1,9 @@
 //! Whether a need was ever seen working. Its configuration can be right while the switch is wrong.
+//!
+//! A node cannot read whether its switch port carries a VLAN, and a guest that moves there finds
+//! out too late. So a verdict needs evidence: a test, or traffic that has arrived. Each kind proves
+//! only a part. Frames that arrive do not show that those of guests get out, and only tests show
+//! partial loss or the size that passes.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,9 @@
 //! Evaluates the needs of a graph from which some elements are taken away.
+//!
+//! A need between nodes is more than up or down. A node can keep its port and still lose some
+//! peers, because the link between two switches has failed, or the node that forwarded for it. So
+//! such networks are evaluated for each pair of members. Where the switch of a port or server is
+//! unknown, the result can be unknown too.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,9 @@
 //! Lists the needs of one node, and traces their paths.
+//!
+//! No file says which port carries a storage or a corosync link. That follows from the address, the
+//! route to it, and the VLANs, bridges and bonds below. The kernel's present route is not always
+//! the answer: an interface that has lost its address leaves its traffic to the default route. The
+//! need then keeps the path that was meant, so that the fault shows there.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,9 @@
 //! Derives everything else from the faults: states, what fails with each, and how severe that is.
+//!
+//! A detector knows only what is wrong at one place. The same dead port can be unused, cost a bond
+//! its spare, or cut off guests. So severity follows from the harm, which this module finds by
+//! taking the element out of the graph. It also records where each fault shows and what fails with
+//! it. One finding is the cause of another if it takes down all that the other shows at.
 
 mod card;
 mod describe;

@@ -1,4 +1,8 @@
 //! How far the faults of paths reach.
+//!
+//! Probes cover only some VLANs and some pairs of nodes. A bad cable also harms the needs that
+//! nobody has tested, but a missing VLAN does not. If a fault claims too little, its effects are
+//! sent as further problems. If it claims too much, it hides a second fault.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -18,7 +22,8 @@ use crate::world::membership::lacks_quorum;
 use crate::world::place::Extent;
 use crate::world::presence::Standing;
 
-/// Corosync loses its token from this share of lost packets, if it has no other link.
+/// Corosync loses its token from this share of lost packets, if it has no other link. The number is
+/// a judgement.
 const CRITICAL_PERMILLE: u64 = 20;
 
 /// Whether no probe gets through the fault's place.
@@ -376,8 +381,9 @@ impl Health<'_> {
         nodes
     }
 
-    /// Lets a lossy port explain a loss of quorum. It can break corosync's ring for everybody, so that
-    /// nodes part although their links are up. That holds unless a link is down elsewhere.
+    /// Lets a lossy port explain a loss of quorum. It can break corosync's ring for everybody, so
+    /// that nodes part although their links are up. That holds unless a link is down elsewhere
+    /// (test `lossy_port_explains_the_lost_quorum_of_a_node_whose_links_are_up`).
     fn explain_parted_nodes(&self, spread: &mut Spread<'_>) {
         let is_on_ring = spread
             .found

@@ -1,4 +1,7 @@
 //! What follows when a node, its quorum or a daemon under its watchdog is lost.
+//!
+//! Cause and effect can run both ways here. A dead node explains its dead links, but dead links
+//! explain why a running node has left. So the direction depends on whether the node still reports.
 
 use std::collections::BTreeSet;
 
@@ -244,7 +247,8 @@ impl Health<'_> {
 }
 
 /// Returns the absent nodes and their links, which `pvecm expected` has written off. Empty once the
-/// partition loses another vote, so that a new failure is not hidden.
+/// partition loses another vote, so that a new failure is not hidden (scenario
+/// `expected-lowered-then-another`).
 fn written_off(
     world: &World<'_>,
     lowered: &FreshNode<'_>,
@@ -259,7 +263,8 @@ fn written_off(
     }
 
     // A quorate node that expects more votes has not given up anything. Otherwise one false report
-    // could hide every dead node and link.
+    // could hide every dead node and link (test
+    // `one_report_of_lowered_votes_does_not_hide_a_dead_node`).
     let mut others = world.nodes.clone();
     others.retain(|node| {
         let expected = node.corosync().and_then(|corosync| corosync.expected_votes);

@@ -322,9 +322,9 @@ impl Health<'_> {
         ceph::need_of_host(host, network.clone())
     }
 
-    /// Makes one problem of the cables that together take all corosync links of a node. The one that
-    /// failed last explains the others, and what follows from all of them. The alarm is the loss of
-    /// the node's vote, which comes within seconds.
+    /// Makes one problem of the cables that together take all corosync links of a node. The one
+    /// that failed last explains the others, and what follows from all of them. The alarm is the
+    /// loss of the node's vote, which comes within seconds (trial `repair-two-cables`).
     pub(super) fn join_cut_links<'h>(&'h self, spread: &mut Spread<'h>) {
         let (Kind::Link(_), Some((name, _))) = (&spread.fault.kind, spread.fault.at.interface())
         else {

@@ -159,7 +159,8 @@ fn lost_by_pair<P: Ord>(failed: Vec<&Probe<P>>) -> BTreeMap<[&P; 2], u32> {
 }
 
 /// Returns the parties that lose packets with several partners, and far more than those lose with
-/// anybody else. Loss is random, so a bad port can show none on some paths, and a good one a little.
+/// anybody else. Loss is random, so a bad port can show none on some paths, and a good one a little
+/// (test `stray_loss_does_not_hide_a_lossy_port`). The factor of two is a judgement.
 fn likeliest_parties<'a, P: Ord>(pairs: &BTreeMap<[&'a P; 2], u32>) -> Vec<&'a P> {
     let mut by_party: BTreeMap<&P, BTreeMap<&P, u32>> = BTreeMap::new();
     for (&[one, other], &lost) in pairs {
@@ -238,7 +239,8 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
             }
         }
 
-        // A node's firewall can explain the other failures, but only those in one direction.
+        // A node's firewall can explain the other failures, but only those in one direction (test
+        // `firewall_on_one_node_or_all_is_no_fault`).
         blamed.extend(&mute & &deaf);
 
         // Two parties that fail only with each other are alternatives, not two faults.

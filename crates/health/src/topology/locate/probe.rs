@@ -5,7 +5,8 @@ use facts::network::active_tests::Delivery;
 
 use crate::topology::tested::End;
 
-/// TCP hardly gets anything through from this share of lost packets.
+/// TCP hardly gets anything through from this share of lost packets. This share and the next are
+/// judgements.
 const HEAVY_LOSS: f64 = 0.1;
 /// The share of packets that a healthy path can lose.
 const STRAY_LOSS: f64 = 0.001;
@@ -140,6 +141,8 @@ impl Sample {
     }
 
     /// Returns the share that the path loses at least: the measured one, less two standard errors.
+    /// Five lost packets of 23 can be chance, and must not make a fault critical (test
+    /// `small_sample_proves_no_heavy_loss`).
     fn least_share(self) -> f64 {
         let share = self.share();
         share - 2.0 * (share * (1.0 - share) / f64::from(self.sent.max(1))).sqrt()

@@ -1,4 +1,9 @@
 //! Places each echo test between the ports that carry it, and finds what explains the failed ones.
+//!
+//! An echo test has only two addresses, but a fault is at a port. A missing answer can also come
+//! from a firewall, a route, or a server that limits its answers. This module follows each test
+//! down to its ports, and leaves out those that say nothing about a path, before the localiser gets
+//! them.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;

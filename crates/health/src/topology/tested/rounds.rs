@@ -10,14 +10,16 @@ use super::echo::Station;
 use crate::cluster::FreshNode;
 use crate::topology::locate::{Probe, Sample};
 
-/// A path stalls if it has had this many short outages within [`STALL_WINDOW_S`].
+/// A path stalls if it has had this many short outages within [`STALL_WINDOW_S`]. A port that stops
+/// for 8 s each minute loses nothing in between, so it is neither lossy nor dead (trial
+/// `repair-storage-stalls`). A single outage can be a failover.
 const MIN_STALLS: u32 = 2;
 const STALL_WINDOW_S: u32 = 300;
 /// An outage of more rounds is a fault of its own.
 const MAX_STALLED_ROUNDS: usize = 3;
 
-/// The evidence, as in [`Sample::evidence_of`], from which a path is lossy too, and up to which it is
-/// clean.
+/// The evidence, as in [`Sample::evidence_of`], from which a path is lossy too, and up to which it
+/// is clean. Both are odds of about 20 to 1, which is a judgement.
 const LOSSY_FROM: f64 = 3.0;
 const CLEAN_UP_TO: f64 = -3.0;
 
