@@ -26,7 +26,8 @@ const MAX_PATHS: usize = 4_096;
 /// The loss of a flow is measured with this many bursts of small frames.
 pub(super) const BURSTS: usize = 4;
 const BURST_FRAMES: usize = 25;
-/// Loss is a fault if it hits this many bursts. A port that is full for a moment hits fewer.
+/// Loss is a fault if it hits this many bursts. A port that is full for a moment hits fewer (test
+/// `loss_is_a_fault_only_if_it_lasts`).
 const LOSSY_BURSTS: usize = 3;
 
 /// Returns the port's test address. It depends only on names, so it never changes, and it is never

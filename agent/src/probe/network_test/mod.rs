@@ -47,7 +47,8 @@ use session::Session;
 use setting::{Record, Setting};
 
 /// The interval of echo tests. A firewall forgets an idle connection after 30 s. Neither interval
-/// divides a minute, or the tests could keep missing a fault that returns every minute.
+/// divides a minute, or the tests could keep missing a fault that returns every minute (trial
+/// `repair-storage-stalls`).
 const INTERVAL: Duration = Duration::from_secs(22);
 /// The interval during and after a failure, and while the agents of a new cluster may still be finding
 /// each other.

@@ -17,7 +17,7 @@ use facts::report::Family;
 use health::element::Element;
 use health::words::{News, Words};
 
-/// The time for which a verdict is valid.
+/// The time for which a verdict may be acted on. The number is a judgement.
 pub const VALID_MS: u32 = 30_000;
 
 /// A piece of data from one node that a reason is based on.

@@ -206,6 +206,7 @@ fn confirmed_total_votes(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u
         return None;
     }
 
+    // One broken node, or one stolen key, must not be enough for a GO.
     if views.len() < 2 {
         let reason = unconfirmed_votes(case, OnVotes::OneWitness(first));
         reasons.push(

@@ -15,7 +15,8 @@ use facts::network::active_tests::Echo;
 use super::target::Pair;
 use crate::host::netlink::routing::{Kernel, NeighbourState};
 
-/// The tests remember a loss for five minutes.
+/// How long a forgery spoils the tests on a bridge (trial `habit-tenant-forges-discovery`). It must
+/// outlast the five minutes for which the tests remember a loss.
 const SPOILT_FOR: Duration = Duration::from_secs(360);
 
 #[derive(Debug, Default)]

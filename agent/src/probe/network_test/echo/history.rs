@@ -13,11 +13,15 @@ const MAX_ROUNDS: usize = 24;
 const MIN_PACKETS: u32 = 12;
 const LOSS_WINDOW: u32 = 500;
 /// The number of answers in a row that end a loss. A server gets far fewer packets than a node.
+/// Both numbers are judgements: with fewer, a light loss would end by chance, and with more, a
+/// repair would show later.
 const RECOVERY_PACKETS: u32 = 150;
 const RECOVERY_PACKETS_OF_SERVER: u32 = 48;
-/// Loss is a fault from this share, if it has hit this many packets and rounds. TCP slows down a lot
-/// above it.
+/// Loss is a fault from this share, if it has hit this many packets and rounds. TCP slows down a
+/// lot above it.
 const LASTING_PERMILLE: u32 = 20;
+/// A server gets so few packets that some stray losses exceed that share (test
+/// `few_lost_packets_to_a_server_are_no_fault`).
 const LASTING_PACKETS: u32 = 5;
 const LASTING_ROUNDS: usize = 3;
 /// The number of full-size packets that must get lost in a row, and the minimum of rounds for that.
