@@ -245,10 +245,12 @@ fn documented_receivers_are_valid() {
         let receivers = config.receivers.named().len();
         assert!(receivers == 1 || is_of_routes, "{block}");
     }
-    let all = shown.concat();
+
+    // The page refers to the example configuration for each kind.
+    let example = include_str!("../../../packaging/collector.toml");
     for chat in drafts() {
         let row = format!("[[receiver.{}]]", chat.kind);
-        assert!(all.contains(&row), "{row}");
+        assert!(example.contains(&row), "{row}");
     }
 }
 

@@ -16,21 +16,27 @@ const SECURITY: &str = include_str!("../../../docs/reference/security.md");
 #[test]
 fn role_table_matches_the_docs() {
     let head = format!(
-        "| method | {} |",
+        "| methods | {} |",
         Caller::ALL.map(Caller::as_str).join(" | ")
     );
-    let rows = SECURITY.lines().skip_while(|line| *line != head);
-    let rows: Vec<&str> = rows
-        .skip(2)
-        .take_while(|line| line.starts_with('|'))
-        .collect();
-    let expect: Vec<String> = MATRIX
+    let lines = SECURITY.lines().skip_while(|line| *line != head);
+
+    // Methods with the same rights share a row.
+    let mut rows = Vec::new();
+    for line in lines.skip(2).take_while(|line| line.starts_with('|')) {
+        let (methods, cells) = line.trim_start_matches("| ").split_once(" | ").unwrap();
+        let methods = methods.split(", ");
+        rows.extend(methods.map(|method| format!("| {method} | {cells}")));
+    }
+    let mut expect: Vec<String> = MATRIX
         .iter()
         .map(|(method, scopes)| {
             let cells = scopes.map(|scope| scope.as_str()).join(" | ");
             format!("| `{method}` | {cells} |")
         })
         .collect();
+    rows.sort_unstable();
+    expect.sort_unstable();
     assert_eq!(rows, expect, "docs/reference/security.md, below {head}");
 }
 

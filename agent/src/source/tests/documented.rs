@@ -4,42 +4,36 @@ use crate::source::{COMMANDS, FILES};
 
 const PAGE: &str = include_str!("../../../../docs/reference/agent.md");
 
-/// Returns the first cell of each table row, if it is in backticks.
-fn rows() -> Vec<&'static str> {
-    PAGE.lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
-        .collect()
+/// Returns the text between two marks of the page.
+fn between(start: &str, end: &str) -> &'static str {
+    let (_, rest) = PAGE.split_once(start).unwrap();
+    rest.split_once(end).unwrap().0
 }
 
 #[test]
-fn docs_list_exactly_the_commands_and_files_that_the_agent_reads() {
-    let mut known: Vec<String> = FILES
-        .iter()
-        .copied()
-        .flatten()
-        .map(|pattern| (*pattern).to_owned())
-        .collect();
-    let commands = COMMANDS.iter().copied().flatten();
-    known.extend(commands.map(crate::host::HostCommand::capture_name));
-    known.sort();
-    let mut rows: Vec<String> = rows().into_iter().map(str::to_owned).collect();
-    rows.sort();
-    assert_eq!(rows, known);
+fn docs_list_exactly_the_files_that_the_agent_reads() {
+    let section = between("### Files", "### Commands");
+    let mut listed: Vec<&str> = section.split('`').skip(1).step_by(2).collect();
+    let mut known: Vec<&str> = FILES.iter().copied().flatten().copied().collect();
+    listed.sort_unstable();
+    known.sort_unstable();
+    assert_eq!(listed, known);
 }
 
 #[test]
-fn docs_show_each_command_with_its_actual_arguments() {
+fn docs_list_exactly_the_commands_that_the_agent_runs() {
+    let mut listed: Vec<&str> = between("```text\n", "```").lines().collect();
+    let mut known = Vec::new();
     for command in COMMANDS.iter().copied().flatten() {
-        let first_args: Vec<&str> = command
-            .args
-            .iter()
-            .copied()
-            .take_while(|arg| !["-t", "--output-fields"].contains(arg))
-            .collect();
-        let message = format!("{} {}", command.program(), first_args.join(" "));
-        let cell = format!("| `{}` | `{}`", command.capture_name(), message.trim());
-        assert!(PAGE.contains(&cell), "{cell}");
+        let args = command.args.iter().copied();
+        let first_args = args.take_while(|arg| !["-t", "--output-fields"].contains(arg));
+        let mut words = vec![command.program()];
+        words.extend(first_args);
+        known.push(words.join(" "));
     }
+    listed.sort_unstable();
+    known.sort_unstable();
+    assert_eq!(listed, known);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `/metrics` in the Prometheus text format.
 //!
-//! The [`table`] describes each metric. So does docs/reference/metrics.md; a test compares the two.
+//! The [`table`] describes each metric. docs/reference/metrics.md lists them; a test compares the two.
 
 mod cluster;
 mod element_lines;

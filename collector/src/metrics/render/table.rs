@@ -1,4 +1,4 @@
-//! All metrics, in output order. docs/reference/metrics.md has the same table.
+//! All metrics, in output order. docs/reference/metrics.md lists their names.
 
 use super::family::MetricFamily;
 use super::{cluster, element_lines, own};

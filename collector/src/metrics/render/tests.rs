@@ -252,21 +252,13 @@ fn receiver_errors_are_not_exposed() {
 #[test]
 fn docs_list_every_metric_and_refusal_reason() {
     let page = include_str!("../../../../docs/reference/metrics.md");
-    let shown: Vec<&str> = page
-        .lines()
-        .filter(|line| line.starts_with("| `quorate_"))
+    let (_, section) = page.split_once("## All metrics").unwrap();
+    let shown: Vec<&str> = section
+        .split('`')
+        .filter(|word| word.starts_with("quorate_"))
         .collect();
-    let row = |family: &family::MetricFamily| {
-        let labels: Vec<String> = family
-            .labels
-            .iter()
-            .map(|label| format!("`{label}`"))
-            .collect();
-        let (name, kind, help) = (family.name, family.kind, family.help);
-        format!("| `{name}` | {kind} | {} | {help} |", labels.join(", "))
-    };
-    let rows: Vec<String> = ALL.iter().map(row).collect();
-    assert_eq!(shown.join("\n"), rows.join("\n"));
+    let names: Vec<&str> = ALL.iter().map(|family| family.name).collect();
+    assert_eq!(shown, names);
     let reasons: Vec<String> = RefusalReason::ALL
         .iter()
         .map(|reason| format!("`{}`", reason.label()))
