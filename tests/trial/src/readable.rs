@@ -130,7 +130,7 @@ pub(crate) fn verdict_section(scores: &[&Score], refusal_rows: &[usize]) -> Stri
          | WARN of a real risk | {needed} of {all} |\n\
          | needless WARN | {needless} of {all} |\n\
          | UNKNOWN or NO-GO | {} of {all} |\n\n\
-         The {refusals} answers other than GO take {median} rows of a terminal in the median, and {most} at most.\n\n",
+         The {refusals} answers other than GO take {median} rows of a terminal in the median, and {most} at most.\n",
         all - go - needed - needless
     )
 }

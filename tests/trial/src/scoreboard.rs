@@ -1,6 +1,6 @@
 //! Stores one [`Run`] in docs/measured/trials.json, and writes docs/scoreboard.md from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -17,7 +17,6 @@ use crate::score::Failure;
 const RESULTS: &str = "docs/measured/trials.json";
 const PAGE: &str = "docs/scoreboard.md";
 pub(crate) const STEPS: &str = "\n## Steps\n";
-const SINGLE_CASES: &str = "\n## Single cases\n";
 const COLUMNS: [(FailureKind, &str); 8] = [
     (FailureKind::WrongGo, "wrong GO"),
     (FailureKind::NeedlessRefusal, "needless refusal"),
@@ -28,15 +27,31 @@ const COLUMNS: [(FailureKind, &str); 8] = [
     (FailureKind::WrongForecast, "wrong forecast"),
     (FailureKind::WrongEnd, "wrong end"),
 ];
+/// A first try cannot be repeated, so its figures are written by hand. Those of the random trials are in
+/// docs/measured/trials.json of commit f4bcc08b.
 const INTRODUCTION: &str = "# Scoreboard
 
-A trial builds a cluster, breaks something, and listens for alerts. It then asks Quorate whether an action is safe, such as a reboot, performs the
-action whatever the answer was, and measures what broke. Most trials begin with a fault and the fixed cases are chosen to be hard, so these are no
-field rates. `cargo xtask trial --record` writes this page, and [Trials](development/trials.md) defines the scores.
+A [trial](development/trials.md) builds a cluster, breaks something, and listens for alerts. It then asks Quorate whether an action is safe, performs it whatever the
+answer was, and measures what broke. Proxmox VE and the switches are simulated, and most trials begin with a fault, so these are no field rates.
 
-**Real:** the kernel's bonds, VLANs, bridges and routes; ifupdown2, corosync, qnetd, lldpd, FRR, Open vSwitch and Ceph; agents and collector.
-**Simulated:** /etc/pve, HA and systemd. Switches are Linux bridges, cards are veth pairs, guests are network namespaces, and a storage server
-only answers pings and accepts connections. There is no journal and no watchdog.
+## First tries
+
+These are first runs, before any fix. The outages (`outage-*`, `routine-*`) come from published reports, and were chosen without a look at the code. So were the changes
+before a real boot. The random trials had new seeds, but known sites and kinds of fault. One harmless event did not finish on a busy machine, and ran again.
+
+| | new cases | random trials |
+| --- | --: | --: |
+| **false alarms** | 0 of 15 harmless events; 1 opened a problem | 0 of 80 trials |
+| **wrong GOs** | 0 of 45 actions | 2 of 30 harmful actions |
+| faults that were one alert with the right cause | 21 of 30 | 22 of 23 |
+| faults without an alert | 4 of 30 | 1 of 23 |
+| steps that worked | not measured | not measured |
+| [boots](measured/machine.txt) that failed after a GO | 2 of 10 | not measured |
+
+## Tuned results
+
+**All figures from here on are tuned**: the code was changed with these trials at hand. Each trial counts with all attempts at the latest commit that finished it.
+
 ";
 
 /// Returns the commit that new results describe. Fails if the tree has uncommitted changes.
@@ -80,15 +95,14 @@ fn other_sections(page: &str) -> &str {
     page.find(STEPS).map_or("", |start| page.split_at(start).1)
 }
 
-/// Fails unless the page has this section on steps. With `UPDATE_EXPECT`, it writes the section.
+/// Fails unless the page ends with these sections of a replay. With `UPDATE_EXPECT`, it writes them.
 pub(crate) fn check_steps(section: &str) -> Result<()> {
     let path = root().join(PAGE);
     let page = fs::read_to_string(&path)?;
-    let (start, end) = page
-        .find(STEPS)
-        .zip(page.find(SINGLE_CASES))
+    let (before, _) = page
+        .split_once(STEPS)
         .with_context(|| format!("{PAGE} lacks a section"))?;
-    let wanted = [page.split_at(start).0, section, page.split_at(end).1].concat();
+    let wanted = [before, section].concat();
 
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         return Ok(fs::write(path, wanted)?);
@@ -114,28 +128,16 @@ pub(crate) fn load() -> Result<Run> {
 
 fn page(run: &Run) -> String {
     let entries = &run.entries;
-    let commits = commits_line(entries);
 
     let mut page = INTRODUCTION.to_owned();
-    page += "\n## Results\n\n";
     page += &summary(entries);
-    page += &commits;
-    page += "\nAn unfinished trial counts in none of the other rows. Each trial counts with all attempts at the latest commit that finished it.\n";
-    page += "\n## By site\n\nThe numbers are failures. Those in brackets come on top, from faults that are hidden in a switch.\n\n";
-    page += &table_by_site(entries);
-    page += &commits;
+    page += &commits_line(entries);
     page += &located_line(entries);
-    page += "\n## Compared with a constant answer\n\n";
+    page += "\nCompared with a constant answer:\n\n";
     page += &table_of_answers(entries);
-    page += &commits;
-    page += "\n## Failures and unfinished trials\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
-    for (site, entries) in by_site(entries) {
-        let items = String::from_iter(entries.into_iter().map(list_item));
-        if !items.is_empty() {
-            page += &format!("\n### {site}\n\n{items}");
-        }
-    }
-    page
+    page += "\n## Misses\n\n[trials.json](measured/trials.json) has the details, and the arguments that run each trial again.\n\n";
+    page.extend(entries.iter().map(list_item));
+    page + &lesser_failures(entries)
 }
 
 /// Returns the line below a table, which names the commits of its trials.
@@ -171,12 +173,16 @@ pub(crate) fn summary(entries: &[Entry]) -> String {
     format!("{header}\n{alignment}\n{}\n", rows.join("\n"))
 }
 
-/// Lists what went wrong in a trial. Returns an empty string for a flawless one.
+/// Describes an unfinished trial, or its wrong GO. Returns an empty string for any other trial.
 fn list_item(entry: &Entry) -> String {
     let problems = match &entry.outcome {
         Outcome::Pending => vec!["unfinished: not started, or interrupted".to_owned()],
         Outcome::Error(error) => vec![format!("unfinished: {error}")],
-        Outcome::Finished(score) => score.failures.iter().map(describe).collect(),
+        Outcome::Finished(score) => {
+            let failures = score.failures.iter();
+            let wrong = failures.filter(|failure| failure.kind == FailureKind::WrongGo);
+            wrong.map(describe).collect()
+        }
     };
     if problems.is_empty() {
         return String::new();
@@ -190,6 +196,21 @@ fn list_item(entry: &Entry) -> String {
         item += &format!("\n  - {problem}");
     }
     item + "\n"
+}
+
+/// Lists the trials with each kind of failure other than a wrong GO.
+fn lesser_failures(entries: &[Entry]) -> String {
+    let mut list = String::new();
+    for (kind, name) in COLUMNS {
+        let failed = entries
+            .iter()
+            .filter(|entry| entry.score().is_some_and(|score| score.has(kind)));
+        let ids = BTreeSet::from_iter(failed.map(|entry| format!("`{}`", entry.id)));
+        if kind != FailureKind::WrongGo && !ids.is_empty() {
+            list += &format!("- {name}: {}\n", Vec::from_iter(ids).join(", "));
+        }
+    }
+    list
 }
 
 pub(crate) fn describe(failure: &Failure) -> String {
@@ -409,7 +430,7 @@ mod tests {
         let run = run_with(vec![(1, passed()), (2, timeout), (3, Outcome::Pending)]);
 
         assert_shows(&run, "did not finish | 2 of 3 |");
-        assert_shows(&run, "| stock | 3 | 2 | 0 | 1 |");
+        assert!(table_by_site(&run.entries).contains("| stock | 3 | 2 | 0 | 1 |"));
         assert_shows(&run, "  - unfinished: timed out\n");
         assert_shows(&run, "  - unfinished: not started, or interrupted\n");
 
@@ -463,5 +484,6 @@ mod tests {
         assert_shows(&run, "**wrong GO** | 1 of 3 |");
         assert_shows(&run, "refused needlessly | 1 of 2 |");
         assert_shows(&run, "| Quorate | 1 | 1 |");
+        assert_shows(&run, &format!("- needless refusal: `{}`\n", trial(2).id));
     }
 }

@@ -68,7 +68,6 @@ pub(crate) fn follow(names: &[String], at_once: usize, output: &Path) -> Result<
 /// The step of the first alert about one fault.
 pub(crate) struct FirstStep {
     trial: String,
-    fault: String,
     is_command: bool,
     is_right: bool,
 }
@@ -99,7 +98,6 @@ pub(crate) fn score(record: &Record, replay: &Replay, results: &Results) -> Vec<
         };
         scores.push(FirstStep {
             trial: trial.id.clone(),
-            fault: event.to_string(),
             is_command,
             is_right,
         });
@@ -186,7 +184,7 @@ pub(crate) fn section(scores: &mut [FirstStep], results: &Results) -> String {
     };
 
     let mut text = scoreboard::STEPS.to_owned();
-    text += "\nThe step of the first alert about each fault, in a replay of all saved trials. The texts were written with these trials at hand.\n\n";
+    text += "\nThe step of the first alert about each fault, in a replay of all saved trials.\n\n";
     text += "| | right |\n| --- | --: |\n";
     text += &row("**all first steps**", |_| true);
     text += &row(
@@ -200,11 +198,11 @@ pub(crate) fn section(scores: &mut [FirstStep], results: &Results) -> String {
 
     let harmful = results.values().filter(|it| !it.harmed.is_empty()).count();
     text += &format!(
-        "\n{} steps were followed live, and {harmful} did harm. These first steps were not right:\n\n",
+        "\n{} steps were followed live, and {harmful} did harm. These trials had a wrong first step:\n\n",
         results.len()
     );
-    for wrong in scores.iter().filter(|it| !it.is_right) {
-        text += &format!("- `{}`: {}\n", wrong.trial, wrong.fault);
-    }
-    text
+    let wrong = scores.iter().filter(|it| !it.is_right);
+    let mut trials = Vec::from_iter(wrong.map(|it| format!("`{}`", it.trial)));
+    trials.dedup();
+    text + &trials.join(", ") + "\n\n"
 }
