@@ -1,5 +1,5 @@
 //! The sweep: each cable, port and switch of each site breaks in each way, and is repaired. The alerts
-//! must name it. docs/development/testing.md describes the grades and `QUORATE_SWEEP`.
+//! must name it. docs/development/testing.md describes its targets and `QUORATE_SWEEP`.
 #![allow(clippy::print_stdout, reason = "the output is for developers")]
 #![allow(
     clippy::unwrap_used,
