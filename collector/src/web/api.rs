@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use proto::{json, v1};
 use tonic::{Code, Status};
@@ -15,7 +15,6 @@ use super::compression::Precompressed;
 use super::maker::PageMaker;
 use super::server::WebServer;
 use super::target::{last_query_value, query_values};
-use super::validator::etag;
 use super::visitor::bearer_key;
 use crate::access::permission::peer::Peer;
 
@@ -45,19 +44,10 @@ pub(super) async fn serve_api(
     if let Err(status) = maker.check_cluster() {
         return json_error_response(http_code(&status), status.message());
     }
-    let text = match render_json(&server, &maker, &name, query).await {
-        Ok(text) => text,
-        Err(status) => return json_error_response(http_code(&status), status.message()),
-    };
-
-    let tag = etag([text.as_str()]);
-    let mut response = json_response(StatusCode::OK, text);
-    let headers = response.headers_mut();
-    if let Some(tag) = tag {
-        headers.insert(ETAG, tag);
+    match render_json(&server, &maker, &name, query).await {
+        Ok(text) => json_response(StatusCode::OK, text),
+        Err(status) => json_error_response(http_code(&status), status.message()),
     }
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
-    response
 }
 
 fn http_code(status: &Status) -> StatusCode {

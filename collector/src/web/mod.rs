@@ -32,7 +32,6 @@ mod settings_page;
 mod shared;
 mod target;
 mod trends;
-mod validator;
 mod visitor;
 
 pub(crate) use oidc::OidcSettings;

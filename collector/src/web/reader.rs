@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::header::{CACHE_CONTROL, ETAG};
+use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
@@ -22,7 +22,6 @@ use super::clusters::redirect_to_first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
 use super::target::Target;
-use super::validator::etag;
 use super::visitor::Visitor;
 use crate::access::permission::peer::Peer;
 use crate::access::permission::quota::QuotaPermit;
@@ -88,14 +87,7 @@ impl WebServer {
             token: &visitor.form_token,
             live,
         };
-        let mut response = (page.code, Html(frame.render(page))).into_response();
-
-        let regions = page.regions.iter().map(|region| region.html.as_str());
-        let of_frame = [page.title.as_str(), frame.cluster_name(), frame.token, live];
-        if let Some(tag) = etag(regions.chain(of_frame)) {
-            response.headers_mut().insert(ETAG, tag);
-        }
-        response
+        (page.code, Html(frame.render(page))).into_response()
     }
 }
 

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::middleware::{from_fn, from_fn_with_state, map_response};
+use axum::middleware::{from_fn_with_state, map_response};
 use axum::routing::{get, post};
 use tower_http::compression::CompressionLayer;
 
 use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
-use super::validator::reply_not_modified;
 use super::{api, forms, forward, live, login, oidc, reader, search, settings_page};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
@@ -51,7 +50,6 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .route(&at("/logout"), post(login::log_out))
         .route(&at("/assets/{name}"), get(reader::serve_asset))
         .layer(DefaultBodyLimit::max(forms::MAX_BODY_BYTES))
-        .layer(from_fn(reply_not_modified))
         // The compression layer skips event streams and responses that are already compressed.
         .layer(CompressionLayer::new())
         .layer(map_response(finish_compression))

@@ -9,9 +9,7 @@ use std::thread;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use reqwest::header::{
-    CONTENT_ENCODING, COOKIE, ETAG, HeaderMap, IF_NONE_MATCH, LOCATION, SET_COOKIE,
-};
+use reqwest::header::{CONTENT_ENCODING, COOKIE, HeaderMap, LOCATION, SET_COOKIE};
 use reqwest::{Response, StatusCode};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -164,7 +162,7 @@ pub(crate) fn cookies(response: &Response) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn unchanged_response_returns_not_modified() {
+async fn api_answer_is_compressed() {
     let page = PageServer::start("");
     let made = done(&page.config, &["key", "add", "job"]);
     let key = made
@@ -176,17 +174,9 @@ async fn unchanged_response_returns_not_modified() {
         .unwrap();
     let mut headers = header("authorization".parse().unwrap(), &format!("Bearer {key}"));
     headers.insert("accept-encoding", "gzip".parse().unwrap());
-    let first = page.get("/api/v1/openapi.json", headers.clone()).await;
-    assert_eq!(first.headers()[CONTENT_ENCODING], "gzip");
-    let glance = page.get("/api/v1/glance", headers.clone()).await;
+    let glance = page.get("/api/v1/glance", headers).await;
     assert_eq!(glance.status(), StatusCode::OK);
-    headers.insert(IF_NONE_MATCH, glance.headers()[ETAG].clone());
-    let again = page.get("/api/v1/glance", headers.clone()).await;
-    assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
-    assert_eq!(again.text().await.unwrap(), "");
-    headers.insert(IF_NONE_MATCH, "W/\"another\"".parse().unwrap());
-    let other = page.get("/api/v1/glance", headers).await;
-    assert_eq!(other.status(), StatusCode::OK);
+    assert_eq!(glance.headers()[CONTENT_ENCODING], "gzip");
 }
 
 /// An OpenID provider that logs everybody in with the claims that are set.

@@ -70,8 +70,6 @@
   };
   const parse = (html) => new DOMParser().parseFromString(html, "text/html");
 
-  // The ETag of the loaded page, until its content changes.
-  let known = null;
   let stream;
   // The time of the collector's last message.
   let heard = { at: Date.now(), tick: performance.now() };
@@ -88,7 +86,6 @@
   const doubt = () => {
     if ("stale" in root.dataset) return;
     root.dataset.stale = "";
-    known = null;
     // Regions that the stream does not resend would stay UNKNOWN.
     if (stream) stream.isTrue = false;
     const since = `ot live since ${clock(new Date(heard.at))}`;
@@ -127,7 +124,6 @@
         doubt();
         return location.reload();
       }
-      known = null;
       put(region);
       dress();
     });
@@ -150,15 +146,12 @@
   let loaded = 0;
   const load = async (address) => {
     loaded = Date.now();
-    const headers = known ? { "If-None-Match": known } : {};
-    const answer = await fetch(address, { headers, signal: AbortSignal.timeout(silentMs) });
-    if (answer.status === 304) return hear();
+    const answer = await fetch(address, { signal: AbortSignal.timeout(silentMs) });
     if (!answer.ok || answer.redirected) throw new Error(answer.statusText);
     const page = parse(await answer.text());
     for (const region of page.querySelectorAll("main > [id]")) put(region);
     root.dataset.live = page.documentElement.dataset.live;
     title = page.title;
-    known = answer.headers.get("ETag");
     hear();
   };
 
