@@ -162,15 +162,6 @@ impl Admission for EnrolmentAdmission {
 /// Binds with `SO_REUSEADDR`, so that leftover connections of a previous collector do not block the
 /// port.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    bind_with_send_buffer(address, None)
-}
-
-/// Like [`bind`], but sets the send buffer size that accepted connections inherit. `None` keeps the
-/// kernel's default.
-pub(crate) fn bind_with_send_buffer(
-    address: SocketAddr,
-    bytes: Option<u32>,
-) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() {
         match TcpSocket::new_v6() {
             // The kernel was started with `ipv6.disable=1`.
@@ -178,7 +169,7 @@ pub(crate) fn bind_with_send_buffer(
                 if address.ip().is_unspecified() && error.raw_os_error() == Some(EAFNOSUPPORT) =>
             {
                 let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
-                return bind_with_send_buffer(any, bytes);
+                return bind(any);
             }
             socket => socket?,
         }
@@ -187,9 +178,6 @@ pub(crate) fn bind_with_send_buffer(
     };
 
     socket.set_reuseaddr(true)?;
-    if let Some(bytes) = bytes {
-        socket.set_send_buffer_size(bytes)?;
-    }
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }

@@ -6,7 +6,6 @@
 //! established connections to tonic.
 
 pub(crate) mod accept;
-pub(crate) mod backlog;
 pub mod connections;
 pub(crate) mod handshakes;
 pub mod listener;

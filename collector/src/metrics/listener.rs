@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
@@ -18,12 +19,12 @@ use super::render::{self, MetricSources, MetricsHandler};
 use crate::access::permission::refusal::{RefusalReason, Refusals};
 use crate::api::serve::{ServeError, bind_port};
 use crate::listen::accept::serve_plain;
-use crate::listen::backlog::Backlog;
 use crate::listen::connections::Connections;
 
-/// The most open connections, from all addresses together.
-const MAX_CONNECTIONS: usize = 64;
-const MAX_PER_ADDRESS: usize = 8;
+/// The connection limits. They are low because a client that does not read holds a whole rendering,
+/// which has megabytes at a large site.
+const MAX_CONNECTIONS: usize = 16;
+const MAX_PER_ADDRESS: usize = 4;
 const MAX_HEAD_BYTES: usize = 8 << 10;
 const MAX_HEADERS: usize = 32;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,7 +59,6 @@ impl HttpListener {
         let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
         let handler = ConnectionHandler {
             router,
-            backlog: Arc::default(),
             refusals: Arc::clone(&refusals),
         };
         let serve = |tcp, address| handler.clone().serve_one_request(tcp, address);
@@ -70,7 +70,6 @@ impl HttpListener {
 #[derive(Clone)]
 struct ConnectionHandler {
     router: Router,
-    backlog: Arc<Backlog>,
     refusals: Arc<Refusals>,
 }
 
@@ -84,17 +83,15 @@ impl ConnectionHandler {
             .max_headers(MAX_HEADERS)
             .keep_alive(false);
 
-        let backlog = self.backlog.register(address);
-        let (io, service) = (backlog.io(tcp), backlog.service(self.router));
+        let service = TowerToHyperService::new(self.router);
         tokio::select! {
-            ended = http.serve_connection(TokioIo::new(io), service) => match ended {
+            ended = http.serve_connection(TokioIo::new(tcp), service) => match ended {
                 Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
                 Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
                 Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
                 // A client that hung up will retry.
                 Ok(()) | Err(_) => {}
             },
-            reason = backlog.over_limit() => refuse(reason, ""),
             () = sleep(CONNECTION_TIMEOUT) => refuse(RefusalReason::Unfinished, ""),
         }
     }

@@ -11,12 +11,16 @@ use axum::response::{IntoResponse as _, Response};
 use proto::{json, v1};
 use tonic::{Code, Status};
 
-use super::compression::Precompressed;
 use super::maker::PageMaker;
 use super::server::WebServer;
 use super::target::{last_query_value, query_values};
 use super::visitor::bearer_key;
 use crate::access::permission::peer::Peer;
+
+/// Serves the description of the API, which needs no login.
+pub(super) async fn serve_openapi() -> Response {
+    ([(CONTENT_TYPE, "application/json")], json::OPENAPI).into_response()
+}
 
 /// Handles `GET /api/v1/NAME`: authenticates the caller, and returns that endpoint's JSON.
 pub(super) async fn serve_api(
@@ -25,13 +29,6 @@ pub(super) async fn serve_api(
     uri: Uri,
     parts: Parts,
 ) -> Response {
-    if name == "openapi.json" {
-        let document = server
-            .openapi
-            .get_or_init(|| Precompressed::new("application/json", json::OPENAPI.as_bytes()));
-        return document.response(&parts.headers);
-    }
-
     let query = uri.query().unwrap_or_default();
     let Some(peer) = server.api_caller(&parts) else {
         let why = "no login: send a key of `quorate-collector key add NAME` as `Authorization: Bearer KEY`";

@@ -25,8 +25,6 @@ use tokio::time::sleep;
 /// The file in the state directory with the self-signed certificate and its key.
 const SELF_SIGNED_FILE: &str = "page.pem";
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
-/// The ALPN protocols. The oldest browsers with TLS 1.3 offer only HTTP/1.1.
-const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PageCertificateError {
@@ -190,7 +188,7 @@ impl PageCertificate {
             .map_err(PageCertificateError::Tls)?;
         let resolver = Arc::clone(&shown);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
-        config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok((Arc::new(config), shown.reload_on_change(texts)))
     }
 

@@ -7,7 +7,6 @@ mod api;
 mod browser_security;
 mod certificate;
 mod clusters;
-mod compression;
 mod forms;
 mod forward;
 mod listener;

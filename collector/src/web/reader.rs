@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::header::CACHE_CONTROL;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use facts::name::NodeName;
 use facts::name::identity::Identity;
@@ -152,14 +152,13 @@ pub(super) async fn serve_page(
 }
 
 /// Serves a static file. Its name changes with its content, so it can be cached forever.
-pub(super) async fn serve_asset(
-    State(server): State<Arc<WebServer>>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-) -> Response {
-    let Some(asset) = server.assets.get(name.as_str()) else {
+pub(super) async fn serve_asset(Path(name): Path<String>) -> Response {
+    let Some(asset) = views::html::assets::all().find(|asset| asset.name == name) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let forever = [(CACHE_CONTROL, "public, max-age=31536000, immutable")];
-    (forever, asset.response(&headers)).into_response()
+    let headers = [
+        (CONTENT_TYPE, asset.content_type),
+        (CACHE_CONTROL, "public, max-age=31536000, immutable"),
+    ];
+    (headers, asset.bytes).into_response()
 }

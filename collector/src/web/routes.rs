@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::middleware::{from_fn_with_state, map_response};
+use axum::middleware::from_fn_with_state;
 use axum::routing::{get, post};
 use tower_http::compression::CompressionLayer;
 
 use super::browser_security::protect_browser;
-use super::compression::finish_compression;
 use super::server::WebServer;
 use super::{api, forms, forward, live, login, oidc, reader, search, settings_page};
 
@@ -48,11 +47,12 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .route(&at("/oidc"), get(oidc::begin_login))
         .route(&at("/oidc/back"), get(oidc::finish_login))
         .route(&at("/logout"), post(login::log_out))
-        .route(&at("/assets/{name}"), get(reader::serve_asset))
         .layer(DefaultBodyLimit::max(forms::MAX_BODY_BYTES))
-        // The compression layer skips event streams and responses that are already compressed.
+        // The compression layer skips event streams, and what another member has compressed.
         .layer(CompressionLayer::new())
-        .layer(map_response(finish_compression))
+        // Anybody can ask for these large files. Uncompressed, they cost neither memory nor time.
+        .route(&at("/assets/{name}"), get(reader::serve_asset))
+        .route(&at("/api/v1/openapi.json"), get(api::serve_openapi))
         .layer(from_fn_with_state(Arc::clone(&server), protect_browser))
         .with_state(server)
 }

@@ -1,13 +1,11 @@
 //! The web server's shared state.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::watch;
 
-use super::compression::Precompressed;
 use super::live::{PageKey, RenderedPage};
 use super::oidc::Provider;
 use super::outlook::Outlooks;
@@ -46,9 +44,6 @@ pub(crate) struct WebServer {
     pub(super) identity_changes: watch::Receiver<u64>,
     /// The OpenID provider, if one is configured.
     pub(super) provider: Option<Provider>,
-    /// The static files, by name.
-    pub(super) assets: BTreeMap<&'static str, Precompressed>,
-    pub(super) openapi: OnceLock<Precompressed>,
 }
 
 impl fmt::Debug for WebServer {
@@ -65,10 +60,6 @@ impl WebServer {
         services: LocalServices,
         outlooks: Outlooks,
     ) -> Self {
-        let assets = views::html::assets::all().map(|asset| {
-            let body = Precompressed::new(asset.content_type, asset.bytes);
-            (asset.name.as_str(), body)
-        });
         Self {
             settings,
             identities: collector.identities(),
@@ -82,8 +73,6 @@ impl WebServer {
             password_limits: PasswordLimits::new(),
             identity_changes: collector.changes(),
             provider,
-            assets: assets.collect(),
-            openapi: OnceLock::new(),
         }
     }
 }

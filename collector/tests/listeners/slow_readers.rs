@@ -1,4 +1,4 @@
-//! Tests that the real program withstands clients without a login that send many HTTP/2 requests
+//! Tests that the real program withstands clients without a login that send many requests
 //! and read no responses.
 
 use std::time::Duration;
@@ -12,59 +12,30 @@ use tokio::time::{sleep, timeout};
 use super::page::PageServer;
 
 const CONNECTIONS: usize = 85;
-const REQUESTS: u32 = 128;
-/// The allowed growth of the collector's memory. It is far above the 64 MiB budget for unread
-/// responses, and far below the 2 GB that one compressor per request would use.
+const REQUESTS: usize = 128;
+/// The attacker's addresses. With one more, it could use up all connections of the listener.
+const ADDRESSES: u8 = 3;
+/// The allowed growth of the collector's memory. It is far below the 2 GB that one compressor per
+/// request would use.
 const MAX_GROWTH_MIB: u64 = 192;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
-const WINDOW_UPDATE: u8 = 8;
-const END_STREAM_AND_HEADERS: u8 = 0b101;
-
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
-    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+/// Builds all bytes that one connection sends.
+fn requests(host: &str, path: &str, encoding: &str) -> Vec<u8> {
+    let request =
+        format!("GET {path} HTTP/1.1\r\nhost: {host}\r\naccept-encoding: {encoding}\r\n\r\n");
+    request.repeat(REQUESTS).into_bytes()
 }
 
-/// Builds all bytes that one connection sends. With a window of 0, flow control blocks the
-/// responses. With a large window, TCP does.
-fn requests(host: &str, path: &str, encoding: &str, window: u32) -> Vec<u8> {
-    // HPACK: `:method: GET`, `:scheme: http`, then literal values for `:authority`, `:path` and `accept-encoding`.
-    let mut head = vec![0x82, 0x86];
-    for (name, value) in [(&[1][..], host), (&[4], path), (&[15, 1], encoding)] {
-        head.extend(
-            [
-                name,
-                &[u8::try_from(value.len()).unwrap()],
-                value.as_bytes(),
-            ]
-            .concat(),
-        );
-    }
-    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    let initial_window_size = [&[0, 4][..], &window.to_be_bytes()].concat();
-    bytes.extend(frame(SETTINGS, 0, 0, &initial_window_size));
-    bytes.extend(frame(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes()));
-    for request in 0..REQUESTS {
-        bytes.extend(frame(
-            HEADERS,
-            END_STREAM_AND_HEADERS,
-            request * 2 + 1,
-            &head,
-        ));
-    }
-    bytes
-}
-
-/// Opens the connections from an address of their own. The collector tells clients apart by address,
+/// Opens the connections from addresses of their own. The collector tells clients apart by address,
 /// and would also evict a visitor that shares the attacker's while the flood is still being served.
 async fn attack(host: &str, requests: &[u8]) -> Vec<TcpStream> {
     let mut connections = Vec::new();
-    for _ in 0..CONNECTIONS {
+    for address in (0..ADDRESSES).flat_map(|address| [address; CONNECTIONS]) {
         let socket = TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+        // A small buffer, so that the responses stay in the collector.
+        socket.set_recv_buffer_size(1).unwrap();
+        socket.bind(([127, 0, 0, 2 + address], 0).into()).unwrap();
         let mut tcp = socket.connect(host.parse().unwrap()).await.unwrap();
         // The write fails if the collector has already closed the connection.
         let _ = tcp.write_all(requests).await;
@@ -118,14 +89,14 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
     let at_rest = peak_mib(&page).await;
     let asset = format!("/assets/{}", views::html::assets::STYLE.name);
     let mut attackers = Vec::new();
-    for (path, encoding, window) in [
-        (asset.as_str(), "gzip", 0),
-        (asset.as_str(), "identity", 1 << 30),
-        ("/login", "gzip", 0),
-        ("/api/v1/openapi.json", "identity", 0),
-        ("/api/v1/status", "gzip", 0),
+    for (path, encoding) in [
+        (asset.as_str(), "gzip"),
+        (asset.as_str(), "identity"),
+        ("/login", "gzip"),
+        ("/api/v1/openapi.json", "gzip"),
+        ("/api/v1/status", "gzip"),
     ] {
-        let requests = requests(host, &format!("/quorate{path}"), encoding, window);
+        let requests = requests(host, &format!("/quorate{path}"), encoding);
         attackers.extend(attack(host, &requests).await);
         let growth = peak_mib(&page).await - at_rest;
         eprintln!("{path}, {encoding}: {at_rest} MiB at rest, {growth} MiB more");

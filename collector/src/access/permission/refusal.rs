@@ -78,8 +78,6 @@ reasons! {
     NoMemory "no-memory" = "the collector has no memory for one more node",
     TooManyFailures "too-many-failures" = "too many of its recent attempts failed",
     Unfinished "unfinished" = "its request timed out",
-    /// The client left too many responses unread. See `crate::listen::backlog`.
-    Backlog "backlog" = "too many responses are unread; closed the connection that waited longest",
 }
 
 /// The counters of refusals and log lines for one refusal reason.
