@@ -26,7 +26,7 @@ use crate::access::identity::nodelist::MAX_NODES;
 use crate::access::permission::peer::UnauthenticatedClient;
 use crate::access::permission::rate_limit::RateLimit;
 use crate::access::permission::refusal::{RefusalReason, Refusals};
-use crate::listen::handshakes::source;
+use crate::listen::connections::source;
 
 /// The request size limit. Ample for a key and the nodelist of the largest corosync cluster.
 const MESSAGE_BYTES: usize = 64 << 10;

@@ -8,8 +8,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-use super::connections::Connections;
-use super::handshakes::source;
+use super::connections::{Connections, source};
 use crate::access::permission::refusal::{RefusalReason, Refusals};
 
 /// The pause after an `accept` error that affects all connections, such as a lack of file

@@ -1,12 +1,26 @@
 //! Tracks open connections by owner (certificate or address), so that a client that loses access
 //! can be disconnected at once, with all its streams.
+//!
+//! A new connection is always accepted. At a limit the oldest one is evicted, from the same owner if
+//! that owner has used up its share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 use tokio::sync::oneshot;
+
+/// Returns the part of an address that a client cannot cheaply change: for IPv6, the first 64 bits.
+pub(crate) fn source(address: SocketAddr) -> IpAddr {
+    match address.ip().to_canonical() {
+        IpAddr::V6(ip) => {
+            let network = ip.to_bits() & !u128::from(u64::MAX);
+            Ipv6Addr::from_bits(network).into()
+        }
+        ip => ip,
+    }
+}
 
 /// One open connection.
 #[derive(Debug)]
@@ -167,6 +181,13 @@ impl Connections {
         self.table().remove_all(&[number])
     }
 
+    /// Closes the oldest connection and returns its peer address.
+    pub(super) fn close_oldest(&self) -> Option<SocketAddr> {
+        let mut table = self.table();
+        let oldest = *table.open.keys().next()?;
+        table.remove(oldest)
+    }
+
     pub fn count(&self) -> usize {
         self.table().open.len()
     }
@@ -215,7 +236,16 @@ mod tests {
         assert_eq!(enter("b", 4), Some(from(2)));
         assert_eq!(enter("c", 5), Some(from(1)));
         assert_eq!(connections.count(), 3);
+        assert_eq!(connections.close_oldest(), Some(from(3)));
         places.clear();
         assert_eq!(connections.count(), 0);
+    }
+
+    #[test]
+    fn ipv6_prefix_counts_as_one_address() {
+        let of = |text: &str| source(SocketAddr::new(text.parse().unwrap(), 1));
+        assert_eq!(of("2001:db8::1"), of("2001:db8::ffff:1"));
+        assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));
+        assert_eq!(of("::ffff:192.0.2.1"), of("192.0.2.1"));
     }
 }

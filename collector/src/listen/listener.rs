@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use rustls::{CertificateError, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -23,13 +23,18 @@ use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::accept::next_connection;
-use super::connections::{ConnectionEntry, Connections};
-use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
+use super::connections::{ConnectionEntry, Connections, source};
 use crate::access::identity::Identities;
 use crate::access::permission::peer::{Peer, UnauthenticatedClient};
 use crate::access::permission::rate_limit::RateLimit;
 use crate::access::permission::refusal::{RefusalReason, Refusals};
 
+/// The maximum number of concurrent handshakes. An honest client finishes in milliseconds. A handshake
+/// that is held open on purpose soon becomes the oldest, so even thousands of them lock nobody out.
+const MAX_HANDSHAKES: usize = 4_096;
+/// The maximum number of concurrent handshakes from one address. It is high because a test machine
+/// can run 2,000 agents that all reconnect at once.
+const MAX_PER_ADDRESS: usize = 3_072;
 /// The timeout for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of handshakes started before yielding to other tasks. Thousands at once would
@@ -210,7 +215,7 @@ struct TlsListener<H: Admission> {
     tls: TlsAcceptor,
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
-    handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
+    handshakes: Arc<Connections>,
     recent: Mutex<RateLimit>,
     established: mpsc::Sender<Connection<H::Client>>,
 }
@@ -229,7 +234,7 @@ pub fn open<H: Admission>(
         tls: TlsAcceptor::from(tls),
         connections,
         refusals,
-        handshakes: Mutex::new(Handshakes::new(MAX_HANDSHAKES, MAX_PER_ADDRESS)),
+        handshakes: Connections::new(MAX_HANDSHAKES, MAX_PER_ADDRESS),
         recent: Mutex::new(RateLimit::new(MAX_PER_MINUTE)),
         established: sender,
     });
@@ -245,10 +250,7 @@ pub fn open<H: Admission>(
 impl<H: Admission> TlsListener<H> {
     /// Accepts TCP connections forever, and queues them for their handshakes.
     async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
-        let drop_oldest_handshake = || {
-            let oldest = self.handshakes().drop_oldest();
-            self.evict(oldest);
-        };
+        let drop_oldest_handshake = || self.log_eviction(self.handshakes.close_oldest());
         loop {
             let (tcp, address) = next_connection(&listener, drop_oldest_handshake).await;
             if queue.try_send((tcp, address, Instant::now())).is_err() {
@@ -291,23 +293,23 @@ impl<H: Admission> TlsListener<H> {
     }
 
     fn spawn_handshake(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {
-        let evicted = {
-            let mut handshakes = self.handshakes();
-            let number = handshakes.next_number();
-            let this = Arc::clone(self);
-            let task = tokio::spawn(async move {
-                this.handshake(tcp, address).await;
-                this.handshakes().remove(number);
-            });
-            handshakes.register(source(address), (task.abort_handle(), address))
-        };
-        self.evict(evicted);
+        let owner = source(address).to_string();
+        let (entry, closed, evicted) = self.handshakes.enter(owner, address, None);
+        self.log_eviction(evicted);
+
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let _entry = entry;
+            tokio::select! {
+                () = this.handshake(tcp, address) => {}
+                _ = closed => {}
+            }
+        });
     }
 
-    /// Aborts a handshake that had to make room for a newer one, and logs the refusal.
-    fn evict(&self, evicted: Option<(AbortHandle, SocketAddr)>) {
-        if let Some((task, address)) = evicted {
-            task.abort();
+    /// Logs a handshake that had to make room for a newer one.
+    fn log_eviction(&self, evicted: Option<SocketAddr>) {
+        if let Some(address) = evicted {
             self.refusals.refuse(RefusalReason::GaveWay, address, "");
         }
     }
@@ -387,12 +389,6 @@ impl<H: Admission> TlsListener<H> {
                 refusals.refuse(RefusalReason::TooLong, address, "");
             }
         });
-    }
-
-    fn handshakes(&self) -> MutexGuard<'_, Handshakes<(AbortHandle, SocketAddr)>> {
-        self.handshakes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

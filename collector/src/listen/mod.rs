@@ -7,7 +7,6 @@
 
 pub(crate) mod accept;
 pub mod connections;
-pub(crate) mod handshakes;
 pub mod listener;
 pub(crate) mod members;
 pub(crate) mod revocations;

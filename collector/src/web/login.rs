@@ -32,7 +32,7 @@ use crate::access::identity::IdentityError;
 use crate::access::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
 use crate::access::permission::peer::Peer;
 use crate::access::permission::refusal::RefusalReason;
-use crate::listen::handshakes::source;
+use crate::listen::connections::source;
 
 /// The time in which a login leads to the page that was asked for.
 const WANTED_PAGE_S: u64 = 900;

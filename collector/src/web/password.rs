@@ -24,7 +24,7 @@ use crate::access::identity::{Identities, IdentityError};
 use crate::access::permission::peer::Peer;
 use crate::access::permission::rate_limit::{MAX_SOURCES, RateLimit};
 use crate::access::permission::refusal::RefusalReason;
-use crate::listen::handshakes::source;
+use crate::listen::connections::source;
 
 const WINDOW_MINUTES: u64 = 15;
 const GUESSES_PER_SOURCE: u32 = 10;

@@ -13,7 +13,7 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("the rules see only 256", "../../crates/health/src/cluster/mod.rs", &["MAX_NODES: usize = 256"]),
     ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),
     ("60,000; 16 per certificate", "api/serve.rs", &["MAX_CONNECTIONS: usize = 60_000", "MAX_PER_CERTIFICATE: usize = 16"]),
-    ("4,096; 3,072 per address", "listen/handshakes.rs", &["MAX_HANDSHAKES: usize = 4_096", "MAX_PER_ADDRESS: usize = 3_072"]),
+    ("4,096; 3,072 per address", "listen/listener.rs", &["MAX_HANDSHAKES: usize = 4_096", "MAX_PER_ADDRESS: usize = 3_072"]),
     ("3,072 per address; 5 s each", "listen/listener.rs", &["HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5)"]),
     ("256; 128 per address; 10 s each", "api/serve.rs", &["MAX_ENROLMENTS: usize = 256", "MAX_ENROLMENTS_PER_ADDRESS: usize = 128", "ENROLMENT_TIMEOUT: Duration = Duration::from_secs(10)"]),
     ("16; 4 per address; 20 s each", "metrics/listener.rs", &["MAX_CONNECTIONS: usize = 16", "MAX_PER_ADDRESS: usize = 4", "CONNECTION_TIMEOUT: Duration = Duration::from_secs(20)"]),
