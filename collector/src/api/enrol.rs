@@ -165,7 +165,8 @@ fn reason_and_status(refused: &NotEnrolled) -> (RefusalReason, Status) {
         ),
         NotEnrolled::ReplacedCa { .. }
         | NotEnrolled::KnownCluster { .. }
-        | NotEnrolled::TooMany => (
+        | NotEnrolled::TooMany
+        | NotEnrolled::CollectorFull => (
             RefusalReason::Cluster,
             Status::failed_precondition(refused.to_string()),
         ),

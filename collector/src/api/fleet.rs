@@ -28,7 +28,6 @@ use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::keeper::refusal::StreamRefusal;
 use crate::cluster::registry::keepers::Keepers;
-use crate::process::memory;
 
 /// How long a stream may be open without a Hello.
 const HELLO_WITHIN: Duration = Duration::from_secs(10);
@@ -186,17 +185,6 @@ impl AgentStream {
             .await
             .map_err(Status::from)?;
 
-        // A node that has reported before already has its memory allocated.
-        if keeper
-            .view()
-            .nodes
-            .get(&self.node)
-            .is_none_or(|node| node.heard_at_ms.is_none())
-        {
-            memory::check_room().map_err(|full| StreamRefusal::NoMemory {
-                why: full.to_string(),
-            })?;
-        }
         greeting.addresses = (self.addresses)();
         Ok((keeper, greeting))
     }
@@ -282,7 +270,6 @@ fn refusal_category(refusal: &StreamRefusal) -> Option<RefusalReason> {
         StreamRefusal::OtherNode { .. } => Some(RefusalReason::OtherNode),
         StreamRefusal::OtherCluster { .. } => Some(RefusalReason::OtherCluster),
         StreamRefusal::Revoked { .. } => Some(RefusalReason::Revoked),
-        StreamRefusal::NoMemory { .. } => Some(RefusalReason::NoMemory),
         StreamRefusal::Left { .. } => Some(RefusalReason::NotListed),
         StreamRefusal::Newer { .. }
         | StreamRefusal::Silent { .. }

@@ -14,7 +14,6 @@ use serde::Serialize;
 
 use super::OutputArg;
 use crate::command::exit::{note, print};
-use crate::process::memory;
 use crate::replay::{Outcome, replay};
 
 /// Judges a file of `quorate export` again, and prints its messages, verdicts and problems
@@ -75,8 +74,7 @@ fn stop_beyond_limits(file_bytes: u64) {
     std::thread::spawn(move || {
         loop {
             let used = clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map(Duration::from);
-            if used.is_ok_and(|used| used.as_secs() >= max_s) || memory::used_mib() >= Some(max_mb)
-            {
+            if used.is_ok_and(|used| used.as_secs() >= max_s) || used_mib() >= Some(max_mb) {
                 note(format!(
                     "error: the replay needs over {max_mb} MB or {max_s} s, which is unusual for its size. If you trust the file, unpack it: a larger file gets more"
                 ));
@@ -85,6 +83,14 @@ fn stop_beyond_limits(file_bytes: u64) {
             std::thread::sleep(Duration::from_millis(20));
         }
     });
+}
+
+/// Returns the memory that this process has allocated and uses.
+fn used_mib() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let (_, rest) = status.split_once("RssAnon:")?;
+    let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
+    Some(kib >> 10)
 }
 
 /// Prints an outcome. The `problems` are only listed at the end.

@@ -1,8 +1,7 @@
-//! The collector's process: logging, memory, user, threads and systemd.
+//! The collector's process: logging, user, threads and systemd.
 
 pub(crate) mod log;
 pub(crate) mod machine;
-pub(crate) mod memory;
 pub(crate) mod owner;
 pub(crate) mod running;
 pub(crate) mod runtime;

@@ -11,7 +11,7 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("24 hours, 32 nodes", "access/identity/token.rs", &["JOIN_LIFETIME: Duration = Duration::from_secs(86_400)", "JOIN_USES: u32 = 32"]),
     ("A person's lasts a year", "access/identity/certificate.rs", &["PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400)"]),
     ("the rules see only 256", "../../crates/health/src/cluster/mod.rs", &["MAX_NODES: usize = 256"]),
-    ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),
+    ("| nodes in all | 2,500", "access/identity/enrolment.rs", &["MAX_ALL_NODES: u64 = 2_500"]),
     ("60,000; 16 per certificate", "api/serve.rs", &["MAX_CONNECTIONS: usize = 60_000", "MAX_PER_CERTIFICATE: usize = 16"]),
     ("4,096; 3,072 per address", "listen/listener.rs", &["MAX_HANDSHAKES: usize = 4_096", "MAX_PER_ADDRESS: usize = 3_072"]),
     ("3,072 per address; 5 s each", "listen/listener.rs", &["HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5)"]),

@@ -327,3 +327,19 @@ async fn a_cluster_has_512_nodes_at_most() {
     let refused = enrol(512).unwrap_err();
     assert!(matches!(refused, NotEnrolled::TooMany), "{refused}");
 }
+
+#[tokio::test]
+async fn a_collector_has_2500_nodes_at_most() {
+    let fixture = Fixture::open().await;
+    let database = rusqlite::Connection::open(fixture.state.path().join("collector.db")).unwrap();
+    let others = "
+        INSERT INTO cluster VALUES ('f1ee7000-0000-4000-8000-000000000000', 'other', 0);
+        WITH RECURSIVE number (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM number WHERE n < 2499)
+        INSERT INTO node SELECT id, 'node-' || n, 'enrolled', 0 FROM cluster, number";
+    database.execute_batch(others).unwrap();
+
+    let token = fixture.token(2).await;
+    fixture.enrol(&token, "pve-01").await.unwrap();
+    let refused = fixture.enrol(&token, "pve-02").await.unwrap_err();
+    assert!(refused.message().contains("2500 nodes"), "{refused}");
+}

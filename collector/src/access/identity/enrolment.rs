@@ -27,6 +27,10 @@ use super::{DatabaseContext, Identities, IdentityError};
 use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
+/// The most nodes in all clusters. Each takes about 0.6 MB (docs/performance.md), so they fit into the
+/// unit's `MemoryMax`. Members do not raise it, because one can be left with all clusters.
+const MAX_ALL_NODES: u64 = 2_500;
+
 /// A node that wants to enrol, and its request.
 #[derive(Debug, Clone)]
 pub struct Applicant {
@@ -66,6 +70,8 @@ pub enum NotEnrolled {
     KnownCluster { cluster: ClusterId },
     #[error("its cluster has reached the limit of {MAX_NODES} nodes")]
     TooMany,
+    #[error("the collector has reached the limit of {MAX_ALL_NODES} nodes: set up another one")]
+    CollectorFull,
     #[error("its key was revoked: join again, with a new one")]
     RevokedKey,
     #[error(
@@ -290,18 +296,24 @@ fn check_key_is_not_revoked(changes: &dyn Sql, key: &ProvenKey) -> Result<(), No
 }
 
 fn check_node_limit(changes: &dyn Sql, identity: &Identity) -> Result<(), NotEnrolled> {
-    let others = changes
-        .count(
-            "SELECT count(*) FROM node
-             WHERE cluster = ?1 AND name != ?2 AND standing IN ('enrolled', 'left')",
-            params![
-                identity.cluster().map(ClusterId::as_str),
-                identity.name().as_str()
-            ],
-        )
-        .doing("counting the nodes of a cluster")?;
-    if usize::try_from(others).is_ok_and(|others| others >= MAX_NODES) {
+    let count = |which: &str| {
+        let sql =
+            format!("SELECT count(*) FROM node WHERE standing IN ('enrolled', 'left') AND {which}");
+        let (cluster, name) = (
+            identity.cluster().map(ClusterId::as_str),
+            identity.name().as_str(),
+        );
+        changes
+            .count(&sql, params![cluster, name])
+            .doing("counting the nodes")
+    };
+
+    // The node itself does not count, so that it can join again.
+    if count("cluster = ?1 AND name != ?2")? >= MAX_NODES as u64 {
         return Err(NotEnrolled::TooMany);
+    }
+    if count("(cluster != ?1 OR name != ?2)")? >= MAX_ALL_NODES {
+        return Err(NotEnrolled::CollectorFull);
     }
     Ok(())
 }

@@ -75,7 +75,6 @@ reasons! {
     OtherCluster "other-cluster" = "its cluster does not match its certificate",
     Authority "authority" = "another collector decides for its cluster already",
     NotListed "not-listed" = "its node is not in the nodelist of its cluster",
-    NoMemory "no-memory" = "the collector has no memory for one more node",
     TooManyFailures "too-many-failures" = "too many of its recent attempts failed",
     Unfinished "unfinished" = "its request timed out",
 }

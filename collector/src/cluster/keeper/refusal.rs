@@ -33,8 +33,6 @@ pub enum StreamRefusal {
     Silent { seconds: u64 },
     #[error("the agent does not read what the collector sends")]
     DoesNotRead,
-    #[error("{why}")]
-    NoMemory { why: String },
     #[error(
         "events were not saved while the ledger was not writable: reconnect and send them again"
     )]
@@ -62,7 +60,7 @@ impl StreamRefusal {
             | Self::Left { .. } => Code::PermissionDenied,
             Self::Newer { .. } => Code::Aborted,
             Self::Silent { .. } => Code::DeadlineExceeded,
-            Self::NoMemory { .. } | Self::DoesNotRead => Code::ResourceExhausted,
+            Self::DoesNotRead => Code::ResourceExhausted,
             Self::EventsNotTaken | Self::Ends => Code::Unavailable,
         }
     }
