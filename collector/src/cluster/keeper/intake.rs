@@ -10,8 +10,8 @@
 use std::error::Error as _;
 use std::sync::Arc;
 
-use facts::report::Family;
 use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::{Fact, Family};
 use prost::Message as _;
 use proto::fact::{BadFact, ReadFact};
 use proto::v1;
@@ -20,7 +20,6 @@ use v1::agent_message::Message;
 use v1::event::Event;
 
 use super::Now;
-use super::compact::compact;
 use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
 use super::hello::{MAX_NUMBER, check_uptime};
 use super::late_events::LateEventKind;
@@ -250,7 +249,8 @@ impl Intake {
             Ok(read) => DecodedFact {
                 is_understood: read.fact.read_state().mismatches().next().is_none(),
                 fact: ReadFact {
-                    fact: compact(&read.fact),
+                    // Vectors over-allocate during parsing. A clone has no spare capacity.
+                    fact: Arc::new(Fact::clone(&read.fact)),
                     ..read
                 },
                 bytes,

@@ -20,7 +20,6 @@ pub mod view;
 mod actor;
 mod authority;
 mod clock;
-mod compact;
 mod events;
 mod fact_limits;
 mod node;

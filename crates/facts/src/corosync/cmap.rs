@@ -1,6 +1,6 @@
 //! Keys of corosync's map (man cmap_keys(8)), as `corosync-cmapctl` prints them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::de::{self, Visitor};
@@ -19,25 +19,10 @@ pub const RECENT_LOSS: &str = "recent_loss_permille";
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "BTreeMap<Box<str>, CmapValue>")]
 pub struct Cmap {
-    keys: CmapKeys,
+    /// Sorted. A clone of the map shares them.
+    keys: Arc<[Box<str>]>,
     /// The values, in the same order as `keys`.
     values: Box<[CmapValue]>,
-}
-
-/// The sorted keys of a map, in an `Arc` because most nodes have the same list.
-type CmapKeys = Arc<[Box<str>]>;
-
-/// The maximum length of a string that is interned. Names and addresses are shorter.
-const MAX_SHARED_BYTES: usize = 128;
-
-/// Interns the keys and strings that maps have in common. Unused entries are dropped, so that an
-/// agent cannot fill the pool with arbitrary data.
-#[derive(Debug, Default)]
-pub struct CmapPool {
-    keys: BTreeSet<CmapKeys>,
-    texts: BTreeSet<Arc<String>>,
-    /// The number of strings after the last cleanup.
-    texts_in_use: usize,
 }
 
 impl From<BTreeMap<Box<str>, CmapValue>> for Cmap {
@@ -101,33 +86,6 @@ impl Cmap {
             .partition_point(|key| **key < *prefix || key.starts_with(prefix));
         let entries = self.keys.iter().zip(&self.values).take(end).skip(first);
         entries.filter_map(move |(key, value)| Some((key.get(prefix.len()..)?, value)))
-    }
-
-    /// Replaces the keys and strings with the pool's copies, adding them to the pool if needed.
-    pub fn share(&mut self, pool: &mut CmapPool) {
-        match pool.keys.get(&self.keys) {
-            Some(known) => self.keys = Arc::clone(known),
-            None => {
-                pool.keys.retain(|keys| Arc::strong_count(keys) > 1);
-                pool.keys.insert(Arc::clone(&self.keys));
-            }
-        }
-
-        for value in &mut self.values {
-            if let CmapValue::Str(text) = value
-                && text.len() <= MAX_SHARED_BYTES
-            {
-                match pool.texts.get(text) {
-                    Some(known) => *text = Arc::clone(known),
-                    None => drop(pool.texts.insert(Arc::clone(text))),
-                }
-            }
-        }
-
-        if pool.texts.len() > 2 * pool.texts_in_use {
-            pool.texts.retain(|text| Arc::strong_count(text) > 1);
-            pool.texts_in_use = pool.texts.len();
-        }
     }
 }
 
@@ -246,24 +204,5 @@ mod tests {
         assert_eq!(map.count("a.delta"), None);
         let below: Vec<_> = map.below("a.").map(|(key, _)| key).collect();
         assert_eq!(below, ["count", "delta"]);
-    }
-
-    #[test]
-    fn pool_interns_strings_and_drops_unused_ones() {
-        let mut pool = CmapPool::default();
-        let mut shared = |text: String| {
-            let mut map = Cmap::from_iter([(text.clone(), CmapValue::Str(text.into()))]);
-            map.share(&mut pool);
-            map
-        };
-        let one = shared("a".to_owned());
-        (0..100).for_each(|number| drop(shared(number.to_string())));
-        let other = shared("a".to_owned());
-        assert!(Arc::ptr_eq(&one.keys, &other.keys));
-        assert!(std::ptr::eq(
-            one.text("a").unwrap(),
-            other.text("a").unwrap()
-        ));
-        assert!(pool.keys.len() + pool.texts.len() < 10);
     }
 }
