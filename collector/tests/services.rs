@@ -58,7 +58,7 @@ async fn serve() -> Channel {
         epoch: 1,
         member_epoch: None,
     };
-    let keepers = Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own);
+    let keepers = Keepers::new(Arc::new(Memory::new()), VERSION, 7, own);
     let keepers = Arc::new(keepers);
     let keeper = keepers
         .keeper(&ClusterId::new(CLUSTER).unwrap())

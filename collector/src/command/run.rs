@@ -29,7 +29,6 @@ use crate::api::routes::routes;
 use crate::api::serve::Collector;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::CollectorRole;
-use crate::cluster::keeper::last_heard::LastHeardFiles;
 use crate::cluster::registry::keepers::Keepers;
 use crate::cluster::registry::membership::MembershipTracker;
 use crate::cluster::registry::ownership;
@@ -61,8 +60,6 @@ const SHUTDOWN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
 /// How long shutdown waits for the latest trends to be saved.
 const SHUTDOWN_TRENDS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Relative to the state directory.
-const LAST_HEARD: &str = "last-heard";
 
 /// Runs the collector until SIGTERM
 #[derive(Debug, clap::Args)]
@@ -281,7 +278,6 @@ async fn serve_http(listener: Option<HttpListener>, sources: MetricSources) {
 }
 
 fn build_keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
-    let last_heard = LastHeardFiles(config.state_dir.join(LAST_HEARD));
     let identities = collector.identities();
     let is_member = identities.membership().is_some();
     let own = move |_: &ClusterId| CollectorRole {
@@ -291,7 +287,7 @@ fn build_keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore
     };
     let version = env!("CARGO_PKG_VERSION");
     let trends = TrendRecorder::new(Arc::clone(&ledger));
-    Keepers::new(ledger, Some(last_heard), version, random_writer_id(), own)
+    Keepers::new(ledger, version, random_writer_id(), own)
         .with_trend_recorder(trends)
         .with_member_mode(is_member)
         .declaring(declarations(config))

@@ -30,7 +30,7 @@ async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answe
         epoch: 1,
         member_epoch: None,
     };
-    let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);
+    let keepers = Keepers::new(Arc::new(Memory::new()), "0.1.0", 7, own);
     let (handler, _looking) = MetricsHandler::new(MetricSources {
         keepers: Arc::new(keepers),
         ledger: "ledger.db".into(),

@@ -231,7 +231,7 @@ async fn serve(
         member_epoch: None,
     };
     let writer = fastrand::u64(1..);
-    let keepers = Keepers::new(Arc::new(store), None, VERSION, writer, role);
+    let keepers = Keepers::new(Arc::new(store), VERSION, writer, role);
     let keepers = Arc::new(keepers.declaring(config.declarations()));
 
     let keeper = keepers.keeper(&cluster_id()).await.unwrap();

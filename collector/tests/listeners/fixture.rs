@@ -408,7 +408,7 @@ fn keepers(collector: &Collector) -> Keepers {
         epoch: identities.epoch(),
         member_epoch: None,
     };
-    Keepers::new(Arc::new(Memory::new()), None, VERSION, 7, own)
+    Keepers::new(Arc::new(Memory::new()), VERSION, 7, own)
 }
 
 /// An agent's open gRPC stream to the collector.

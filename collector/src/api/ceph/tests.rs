@@ -168,7 +168,7 @@ impl FakeCephCluster {
     /// Sets up three nodes with Ceph. `second` and `third` are how pve-02 and pve-03 answer about
     /// pve-01.
     async fn of(second: Reply, third: Reply) -> Self {
-        let keeper = keeper(Arc::new(Memory::new()), None);
+        let keeper = keeper(Arc::new(Memory::new()));
         let mut received = vec![agent(&keeper, "pve-01", has_ceph(), Reply::Yes).await];
         received.push(agent(&keeper, "pve-02", has_ceph(), second).await);
         received.push(agent(&keeper, "pve-03", has_ceph(), third).await);
@@ -236,7 +236,7 @@ async fn concurrent_callers_share_one_query() {
 
 #[tokio::test(start_paused = true)]
 async fn cluster_without_ceph_is_not_queried() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let absent = || v1::fact::State::Absent(v1::Absent {});
     for node in ["pve-01", "pve-02"] {
         agent(&keeper, node, absent(), Reply::Nothing).await;

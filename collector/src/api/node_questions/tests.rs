@@ -80,7 +80,7 @@ fn failed(error: ReadError) -> Option<Answer> {
 
 #[tokio::test(start_paused = true)]
 async fn new_pmxcfs_hang_is_detected_before_verdict() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     agent(&keeper, "pve-01", Some(Answer::Json("true".to_owned()))).await;
     // Only the error's kind counts, not its text.
     agent(
@@ -116,7 +116,7 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
 
 #[tokio::test(start_paused = true)]
 async fn queued_callers_share_one_answer() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     agent(&keeper, "pve-01", None).await;
     let asked = agent(&keeper, "pve-02", Some(Answer::Json("true".to_owned()))).await;
     let first = tokio::spawn({
@@ -147,7 +147,7 @@ fn logins(questions: &Questions) -> Vec<TestLogins> {
 
 #[tokio::test(start_paused = true)]
 async fn each_verdict_asks_its_nodes_to_log_in() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let target = agent(&keeper, "pve-01", yes()).await;
     let other = agent(&keeper, "pve-02", yes()).await;
 
@@ -162,7 +162,7 @@ async fn each_verdict_asks_its_nodes_to_log_in() {
 
 #[tokio::test(start_paused = true)]
 async fn all_healthy_nodes_rehearse_for_a_verdict() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let target = agent(&keeper, "pve-01", yes()).await;
     let other = agent(&keeper, "pve-02", yes()).await;
     let sick = agent(&keeper, "pve-03", failed(ReadError::timeout("late"))).await;
@@ -190,7 +190,7 @@ async fn all_healthy_nodes_rehearse_for_a_verdict() {
 
 #[tokio::test(start_paused = true)]
 async fn no_login_goes_to_a_sick_node() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let target = agent(&keeper, "pve-01", yes()).await;
     agent(&keeper, "hangs", failed(ReadError::timeout("late"))).await;
     agent(&keeper, "fails", failed(ReadError::other("not connected"))).await;
@@ -208,7 +208,7 @@ async fn no_login_goes_to_a_sick_node() {
 
 #[tokio::test(start_paused = true)]
 async fn only_four_nodes_log_in_at_once() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let mut agents = Vec::new();
     for node in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         agents.push(agent(&keeper, node, None).await);
@@ -229,7 +229,7 @@ async fn only_four_nodes_log_in_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn guests_that_are_read_too_late_are_reported() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     agent(&keeper, "pve-01", Some(Answer::Json("true".to_owned()))).await;
     agent(&keeper, "pve-02", Some(Answer::Json("false".to_owned()))).await;
 

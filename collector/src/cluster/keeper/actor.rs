@@ -20,7 +20,6 @@ use tonic::Status;
 use super::handle::{ActorOptions, CollectorClock, KeeperCommand, ToAgent};
 use super::hello::Greeting;
 use super::intake::DecodedMessage;
-use super::last_heard::{LastHeardFiles, WRITE_EVERY};
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::recorder::Recorder;
 use super::refusal::StreamRefusal;
@@ -72,7 +71,6 @@ pub(super) fn begin(
             .map(|store| Recorder::new(store, options.cluster)),
         clock: options.clock,
         ledger: options.ledger,
-        last_heard: options.last_heard,
         alert_news: options.alert_news,
         tick_queue: TickQueue {
             permits: options.tick_permits,
@@ -87,7 +85,6 @@ pub(super) fn begin(
         ready,
         answers,
         publish,
-        last_heard_saved: Instant::now(),
         is_ledger_failing: false,
         publish_at_ms: None,
     };
@@ -136,7 +133,6 @@ struct Actor {
     recorder: Option<Recorder>,
     clock: CollectorClock,
     ledger: Arc<dyn Ledger>,
-    last_heard: Option<LastHeardFiles>,
     tick_queue: TickQueue,
     streams: BTreeMap<StreamId, StreamHandle>,
     /// Streams with queued messages that must wait for the ledger.
@@ -150,7 +146,6 @@ struct Actor {
     answers: mpsc::Sender<LedgerAnswer>,
     publish: watch::Sender<Arc<ClusterView>>,
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
-    last_heard_saved: Instant,
     is_ledger_failing: bool,
     /// When to publish a view with the latest heartbeats.
     publish_at_ms: Option<u64>,
@@ -559,8 +554,7 @@ impl Actor {
         }
     }
 
-    /// Publishes the cluster's state if it has changed, wakes alert delivery if needed, and
-    /// periodically saves when each node last reported.
+    /// Publishes the cluster's state if it has changed, and wakes alert delivery if needed.
     fn publish_view(&mut self) {
         self.publish_at_ms = None;
         let Some(view) = self.state.view(self.clock.now()) else {
@@ -583,15 +577,6 @@ impl Actor {
             || before.sends_alerts() != view.sends_alerts()
         {
             self.alert_news.send_modify(|owing| owing.update(&view));
-        }
-
-        if let Some(last_heard) = self.last_heard.clone()
-            && self.last_heard_saved.elapsed() >= WRITE_EVERY
-        {
-            self.last_heard_saved = Instant::now();
-            let now = self.clock.now();
-            // Ignore a write error: an unwritable disk is already reported by the ledger.
-            tokio::task::spawn_blocking(move || drop(last_heard.write(&view, now)));
         }
     }
 }

@@ -17,7 +17,6 @@ use tonic::Status;
 use super::actor;
 use super::fresh_answers::AnswerCache;
 use super::hello::Greeting;
-use super::last_heard::LastHeardFiles;
 use super::mailbox::MailboxSender;
 use super::state::{
     AlertAnswer, Input, KeeperState, MaintenanceAnswer, MaintenanceRequest, QuestionError,
@@ -123,7 +122,6 @@ pub struct ActorOptions {
     /// The collector's version.
     pub version: &'static str,
     pub ledger: Arc<dyn Ledger>,
-    pub last_heard: Option<LastHeardFiles>,
     pub recordings: Option<Recordings>,
     pub clock: CollectorClock,
     /// The random id of this run of the collector.
@@ -165,8 +163,8 @@ impl std::fmt::Debug for KeeperCommand {
 }
 
 impl Keeper {
-    /// Starts the actor. `remembered` says when each node last reported before this start.
-    pub fn start(options: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
+    /// Starts the actor.
+    pub fn start(options: ActorOptions) -> Option<Self> {
         let clock = options.clock;
         let mut state = KeeperState::new(
             options.cluster.clone(),
@@ -181,9 +179,6 @@ impl Keeper {
 
         if let Err(why) = &options.snapshot {
             state.ledger_is_unread(why, clock.now());
-        }
-        for (node, before) in remembered {
-            state.remembered(node, *before);
         }
 
         // The `?` never returns early: the first call of `view` on a new state always yields a
@@ -297,6 +292,11 @@ impl Keeper {
     /// Reports that a node got a certificate, or had one when the collector started.
     pub async fn enrolled(&self, node: NodeName) {
         self.apply(Input::Enrolled(node)).await;
+    }
+
+    /// Reports when a node joined.
+    pub async fn enrolled_since(&self, node: NodeName, since: Timestamp) {
+        self.apply(Input::EnrolledSince(node, since)).await;
     }
 
     /// Reports that a node has left the nodelist, although its certificate is still valid.

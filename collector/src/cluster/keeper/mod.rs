@@ -10,7 +10,6 @@ pub mod fresh_answers;
 pub mod handle;
 pub mod hello;
 pub mod intake;
-pub mod last_heard;
 pub mod late_events;
 pub mod mailbox;
 pub mod refusal;

@@ -85,7 +85,9 @@ pub(super) struct NodeState {
     is_unanswered: bool,
     #[serde(deserialize_with = "super::recorded::dropped")]
     dropped: Option<v1::Dropped>,
-    pub(super) before: Option<Timestamp>,
+    /// Older recordings have the time of a report to an earlier run, which serves as well.
+    #[serde(alias = "before")]
+    pub(super) enrolled_since: Option<Timestamp>,
 }
 
 impl NodeState {
@@ -228,7 +230,7 @@ impl NodeState {
         }
     }
 
-    /// Returns a crash that happened since an earlier run of the collector last heard the node.
+    /// Returns a crash of the node from just before this collector started.
     pub(super) fn unseen_crash(&self, name: &NodeName, now: Now) -> Option<LateLine> {
         let fact = |family| Some(&*self.facts.get(&family)?.fact);
         let (Fact::Power(power), Fact::Journal(journal)) =
@@ -238,8 +240,8 @@ impl NodeState {
         };
 
         let booted_at = power.known()?.booted_at?;
-        // A node that no earlier run has heard is new, and its past is no news.
-        if self.before? > booted_at {
+        // What happened to a node before it joined is no news.
+        if self.enrolled_since? > booted_at {
             return None;
         }
         late_events::unseen_crash(name, journal.known()?, booted_at, now)
@@ -401,9 +403,6 @@ impl NodeState {
             newer_version: is_newer.then(|| self.version.clone()),
             unreadable: self.not_understood.clone(),
             unknown_families: self.unknown_families,
-            earlier_report: self
-                .before
-                .filter(|_| connection == ConnectionState::NeverHeard),
         }
     }
 }

@@ -21,7 +21,6 @@ use crate::access::identity::member::CollectorMember;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::ClustersWithPendingAlerts;
 use crate::cluster::keeper::handle::{ActorOptions, CollectorClock, Keeper};
-use crate::cluster::keeper::last_heard::LastHeardFiles;
 use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::keeper::{CollectorRole, LEDGER_SLOW_MS};
 use crate::store::ledger::{Ledger, Snapshot};
@@ -71,7 +70,6 @@ pub type RoleLookup = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
 
 pub struct Keepers {
     ledger: Arc<dyn Ledger>,
-    last_heard: Option<LastHeardFiles>,
     version: &'static str,
     own: Box<RoleLookup>,
     /// Which collector of the group handles which cluster. `None` for a standalone collector, which
@@ -113,14 +111,12 @@ impl Keepers {
     /// collector.
     pub fn new(
         ledger: Arc<dyn Ledger>,
-        last_heard: Option<LastHeardFiles>,
         version: &'static str,
         writer: u64,
         own: impl Fn(&ClusterId) -> CollectorRole + Send + Sync + 'static,
     ) -> Self {
         Self {
             ledger,
-            last_heard,
             version,
             own: Box::new(own),
             placement: None,
@@ -241,7 +237,6 @@ impl Keepers {
         let member_epoch = self.member_epoch(cluster)?;
         // Load before locking, so that other clusters do not wait.
         let snapshot = self.read_snapshot(cluster).await;
-        let remembered = self.read_last_heard_times(cluster).await;
         let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
@@ -261,7 +256,6 @@ impl Keepers {
             },
             version: self.version,
             ledger: Arc::clone(&self.ledger),
-            last_heard: self.last_heard.clone(),
             recordings: self.recordings.clone(),
             clock: CollectorClock::start(),
             // A cluster that returns to this member restarts its decision counter.
@@ -273,7 +267,7 @@ impl Keepers {
             snapshot,
         };
 
-        let keeper = Keeper::start(options, &remembered).ok_or(KeepersError::NotStarted)?;
+        let keeper = Keeper::start(options).ok_or(KeepersError::NotStarted)?;
         keepers.insert(cluster.clone(), keeper.clone());
         self.alert_news
             .send_modify(|owing| owing.update(&keeper.view()));
@@ -491,15 +485,5 @@ impl Keepers {
             Ok(read) => read.map_err(|error| error_chain(&error)),
             Err(_) => Err("it does not answer".to_owned()),
         }
-    }
-
-    /// Reads from disk when each node of the cluster last reported before this start.
-    async fn read_last_heard_times(&self, cluster: &ClusterId) -> Vec<(NodeName, Timestamp)> {
-        let Some(last_heard) = self.last_heard.clone() else {
-            return Vec::new();
-        };
-        let cluster = cluster.clone();
-        let read = tokio::task::spawn_blocking(move || last_heard.read(&cluster)).await;
-        read.into_iter().flatten().collect()
     }
 }

@@ -180,7 +180,10 @@ impl ClusterRoster {
 
 async fn send_enrolment_state(keeper: &Keeper, node: &KnownNode) {
     match node.standing {
-        EnrolmentState::Enrolled => keeper.enrolled(node.name.clone()).await,
+        EnrolmentState::Enrolled => {
+            keeper.enrolled(node.name.clone()).await;
+            keeper.enrolled_since(node.name.clone(), node.since).await;
+        }
         EnrolmentState::Left => keeper.left(node.name.clone()).await,
         EnrolmentState::Revoked => keeper.revoked(node.name.clone()).await,
         EnrolmentState::Removed => keeper.forgotten(node.name.clone()).await,

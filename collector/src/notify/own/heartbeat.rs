@@ -139,7 +139,7 @@ mod tests {
         };
         let (can_write, routes) = (watch::Sender::new(true), watch::Sender::default());
         let check = SelfCheck {
-            keepers: Arc::new(Keepers::new(Arc::new(Memory::new()), None, "0", 7, role)),
+            keepers: Arc::new(Keepers::new(Arc::new(Memory::new()), "0", 7, role)),
             health: Arc::default(),
             can_write: can_write.subscribe(),
             has_reload_failed: watch::channel(false).1,

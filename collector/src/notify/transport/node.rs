@@ -214,7 +214,7 @@ mod tests {
     /// Sends through nodes that give one answer to every question. Returns the status, and how many
     /// nodes were asked to send.
     async fn send_through(answers: &[Option<Answer>]) -> (Option<u16>, usize) {
-        let keeper = keeper(Arc::new(Memory::new()), None);
+        let keeper = keeper(Arc::new(Memory::new()));
         let names = ["pve-01", "pve-02", "pve-03", "pve-04"];
         let mut questions = Vec::new();
         for (name, answer) in names.into_iter().zip(answers) {

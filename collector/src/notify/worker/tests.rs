@@ -194,7 +194,7 @@ async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
         epoch: 1,
         member_epoch: None,
     };
-    let keepers = Keepers::new(Arc::new(ledger), None, "0.1.0", 7, own);
+    let keepers = Keepers::new(Arc::new(ledger), "0.1.0", 7, own);
     for cluster in pending.keys() {
         keepers.keeper(cluster).await.unwrap();
     }

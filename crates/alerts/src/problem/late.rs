@@ -14,7 +14,7 @@ use facts::text::counted;
 use health::element::Element;
 use health::words::{News, Step, clock};
 use judge::finding::Severity;
-use judge::rule::names::{LATE_HISTORY as RULE, NODE_SHUTTING_DOWN};
+use judge::rule::names::{LATE_HISTORY as RULE, NODE_LEFT, NODE_SHUTTING_DOWN, NODE_SILENT};
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
@@ -130,6 +130,16 @@ pub fn is_recorded(problems: &Problems, line: &LateLine) -> bool {
         let history = &record.history;
         let period = history.first_unix_ms..=history.last_unix_ms;
         history.contains(line) && period.contains(&Some(line.at_unix_ms))
+    })
+}
+
+/// Whether the node was reported missing between this line and `until_unix_ms`. A collector that restarts
+/// soon after a crash must not report it a second time.
+pub fn was_missed(problems: &Problems, line: &LateLine, until_unix_ms: i64) -> bool {
+    problems.records().any(|record| {
+        [NODE_LEFT, NODE_SILENT].contains(&record.rule)
+            && record.subject.node() == Some(&line.node)
+            && (line.at_unix_ms..until_unix_ms).contains(&record.since_unix_ms())
     })
 }
 

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 use facts::report::Family;
-use jiff::Timestamp;
 
 /// What the collector knows about the monitoring of one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,8 +38,6 @@ pub struct AgentRecord {
     pub unreadable: BTreeSet<Family>,
     /// The number of families that the collector does not know.
     pub unknown_families: u32,
-    /// The time of the last report before the collector started, until the next one arrives.
-    pub earlier_report: Option<Timestamp>,
 }
 
 impl AgentRecord {

@@ -106,11 +106,9 @@ fn silent_agents(world: &World<'_>, faults: &mut Vec<Fault>) {
     for name in all {
         let is_alone = world.cluster.nodes.len() == 1 && is_unseen(name);
         if is_alone || world.presence(name).standing == Standing::AgentSilent {
-            let record = world.cluster.monitoring.agents.get(name);
             let kind = Kind::Presence(PresenceFault::AgentSilent {
                 is_alone,
                 card: agent_card_without_corosync(world, name),
-                earlier_report: record.and_then(|record| record.earlier_report),
             });
             faults.push(Fault::on_node(name, kind, Family::Agent));
         }

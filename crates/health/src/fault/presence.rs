@@ -30,8 +30,6 @@ pub enum PresenceFault {
         is_alone: bool,
         /// The card over which the agent last reported, if it carries no corosync link.
         card: Option<IfaceName>,
-        /// The time of its last report, if that came before the collector started.
-        earlier_report: Option<Timestamp>,
     },
     /// The node has no part in the cluster any more, but its peers do not miss it yet.
     Leaving {

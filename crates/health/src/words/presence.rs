@@ -19,11 +19,7 @@ pub(super) fn describe(at: &Element, kind: &PresenceFault) -> Words {
                 .seen("its agent stopped reporting")
                 .look("Check the network of Quorate's collector first, then the nodes' power.")
         }
-        PresenceFault::AgentSilent {
-            is_alone,
-            card,
-            earlier_report,
-        } => {
+        PresenceFault::AgentSilent { is_alone, card } => {
             let words = match is_alone {
                 true => Words::new(format!("{name} does not answer"))
                     .harm(Loss::Node, "")
@@ -35,13 +31,9 @@ pub(super) fn describe(at: &Element, kind: &PresenceFault) -> Words {
                 .as_ref()
                 .filter(|_| !is_alone)
                 .map(|card| format!("It can also be the cable of {card}."));
-            let since = earlier_report.map(|at| format!(" at about {at:.0}"));
             words
                 .caution(doubt.unwrap_or_default())
-                .seen(format!(
-                    "its agent stopped reporting{}",
-                    since.unwrap_or_default()
-                ))
+                .seen("its agent stopped reporting")
                 .recovers_as(format!("{name} reports again"))
         }
 

@@ -21,9 +21,13 @@ pub(in crate::cluster::keeper) enum StepOutcome<S> {
 }
 
 impl Events {
-    /// Records a past event, unless a problem has it already.
-    pub(in crate::cluster::keeper) fn record_once(&mut self, line: LateLine, now: Now) {
-        if !late::is_recorded(self.steps.ahead(), &line) {
+    /// Records a past crash, unless a problem has it already.
+    pub(in crate::cluster::keeper) fn record_crash(&mut self, line: LateLine, now: Now) {
+        let problems = self.steps.ahead();
+        let started_unix_ms = now.unix_ms.saturating_sub_unsigned(now.mono_ms);
+        if !late::is_recorded(problems, &line)
+            && !late::was_missed(problems, &line, started_unix_ms)
+        {
             self.steps.add_late_lines(&[line], now);
         }
     }

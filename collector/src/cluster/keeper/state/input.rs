@@ -12,6 +12,7 @@ use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use health::cluster::{Cluster, IdentityRecords};
 use health::whatif::Failure;
+use jiff::Timestamp;
 use judge::check::Request;
 use judge::maintenance::Maintenances;
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,7 @@ pub(crate) enum Input {
     Start(Box<Start>),
     Named(String),
     Enrolled(NodeName),
+    EnrolledSince(NodeName, Timestamp),
     Left(NodeName),
     Revoked(NodeName),
     Forgotten(NodeName),
@@ -95,6 +97,7 @@ impl KeeperState {
         match input {
             Input::Named(name) => self.set_name(&name),
             Input::Enrolled(node) => self.enrolled(&node),
+            Input::EnrolledSince(node, since) => self.node_mut(&node).enrolled_since = Some(since),
             Input::Left(node) => self.left(&node),
             Input::Revoked(node) => self.revoked(&node),
             Input::Forgotten(node) => self.forgotten(&node),

@@ -23,7 +23,7 @@ impl KeeperState {
         self.too_large.facts = self.too_large.facts.saturating_add(too_large);
 
         if let Some(crash) = crash {
-            self.events.record_once(crash, at);
+            self.events.record_crash(crash, at);
         }
     }
 

@@ -15,7 +15,6 @@ use ::alerts::alert::{self, Policy};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use health::cluster::IdentityRecords;
-use jiff::Timestamp;
 use proto::v1;
 use v1::collector_message::Message;
 
@@ -140,12 +139,6 @@ impl KeeperState {
     pub fn enrolled(&mut self, name: &NodeName) {
         self.left.remove(name);
         self.node_mut(name).is_revoked = false;
-        self.mark_changed(name);
-    }
-
-    /// Sets when a node last reported before this collector started.
-    pub fn remembered(&mut self, name: &NodeName, before: Timestamp) {
-        self.node_mut(name).before = Some(before);
         self.mark_changed(name);
     }
 

@@ -20,7 +20,6 @@ use crate::cluster::keeper::handle::{
 };
 use crate::cluster::keeper::hello;
 use crate::cluster::keeper::intake::Intake;
-use crate::cluster::keeper::last_heard::LastHeardFiles;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::keeper::questions::QuestionError;
 use crate::cluster::keeper::refusal::StreamRefusal;
@@ -49,15 +48,11 @@ fn cluster() -> ClusterId {
     ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap()
 }
 
-pub(crate) fn keeper(ledger: Arc<Memory>, last_heard: Option<LastHeardFiles>) -> Keeper {
-    keeper_with_permits(ledger, last_heard, Arc::new(Semaphore::new(1)))
+pub(crate) fn keeper(ledger: Arc<Memory>) -> Keeper {
+    keeper_with_permits(ledger, Arc::new(Semaphore::new(1)))
 }
 
-fn keeper_with_permits(
-    ledger: Arc<Memory>,
-    last_heard: Option<LastHeardFiles>,
-    tick_permits: Arc<Semaphore>,
-) -> Keeper {
+fn keeper_with_permits(ledger: Arc<Memory>, tick_permits: Arc<Semaphore>) -> Keeper {
     let snapshot = ledger.snapshot_now(&cluster()).unwrap();
     let beginning = ActorOptions {
         alert_news: tokio::sync::watch::Sender::default(),
@@ -73,13 +68,12 @@ fn keeper_with_permits(
         },
         version: "0.1.0",
         ledger,
-        last_heard,
         clock: CollectorClock::start(),
         writer: 1,
         recordings: None,
         snapshot: Ok(snapshot),
     };
-    Keeper::start(beginning, &[]).unwrap()
+    Keeper::start(beginning).unwrap()
 }
 
 pub(crate) struct Agent {
@@ -174,7 +168,7 @@ fn event(number: u64) -> FromAgent {
 async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> u64 {
     const MESSAGES: u64 = 10_000;
 
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let mut loud = Agent::connect(&keeper, "pve-01").await;
     let mut quiet = Agent::connect(&keeper, "pve-02").await;
     let sent = Arc::new(AtomicU64::new(0));
@@ -219,7 +213,7 @@ async fn event_flood_does_not_delay_other_agents() {
 #[tokio::test(start_paused = true)]
 async fn cluster_that_waits_for_its_turn_still_answers_heartbeats() {
     let permits = Arc::new(Semaphore::new(0));
-    let keeper = keeper_with_permits(Arc::new(Memory::new()), None, Arc::clone(&permits));
+    let keeper = keeper_with_permits(Arc::new(Memory::new()), Arc::clone(&permits));
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     agent.send(heartbeat(1)).await;
@@ -238,7 +232,7 @@ async fn cluster_that_waits_for_its_turn_still_answers_heartbeats() {
 #[tokio::test(start_paused = true)]
 async fn flooded_events_are_stored_once() {
     let ledger = Arc::new(Memory::new());
-    let keeper = keeper(Arc::clone(&ledger), None);
+    let keeper = keeper(Arc::clone(&ledger));
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     for number in 1..=5_000 {
         agent.send(event(number)).await;
@@ -270,7 +264,7 @@ async fn flooded_events_are_stored_once() {
 
 #[tokio::test(start_paused = true)]
 async fn agent_that_does_not_read_is_disconnected() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     for number in 1..=200 {
         if !agent.send(event(number)).await {
@@ -290,7 +284,7 @@ async fn agent_that_does_not_read_is_disconnected() {
 
 #[tokio::test(start_paused = true)]
 async fn closed_or_idle_stream_makes_node_silent() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let agent = Agent::connect(&keeper, "pve-01").await;
     let _other = Agent::connect(&keeper, "pve-02").await;
     let mut views = keeper.views();
@@ -316,7 +310,7 @@ async fn closed_or_idle_stream_makes_node_silent() {
 
 #[tokio::test(start_paused = true)]
 async fn unanswered_question_times_out() {
-    let keeper = keeper(Arc::new(Memory::new()), None);
+    let keeper = keeper(Arc::new(Memory::new()));
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     let node = NodeName::new("pve-01").unwrap();
     let question = v1::probe::Question::EtcPve(v1::EtcPve {});
@@ -336,31 +330,9 @@ async fn unanswered_question_times_out() {
     );
 }
 
-#[tokio::test]
-async fn last_heard_time_is_persisted() {
-    let dir = tempfile::tempdir().unwrap();
-    let last_heard = LastHeardFiles(dir.path().join("reports"));
-    assert!(last_heard.read(&cluster()).is_empty());
-    let keeper = keeper(Arc::new(Memory::new()), None);
-    let mut agent = Agent::connect(&keeper, "pve-01").await;
-    agent
-        .send(FromAgent::Report(v1::Report { facts: vec![] }))
-        .await;
-    agent.send(delta()).await;
-    let mut views = keeper.views();
-    let node = NodeName::new("pve-01").unwrap();
-    let view = views
-        .wait_for(|view| !view.nodes[&node].facts.is_empty())
-        .await
-        .unwrap()
-        .clone();
-    last_heard.write(&view, keeper.now()).unwrap();
-    assert!(last_heard.read(&cluster()).into_keys().eq([node]));
-}
-
 #[tokio::test(start_paused = true)]
 async fn heartbeat_is_published_after_one_second_or_on_refresh() {
-    let keeper = keeper(Arc::default(), None);
+    let keeper = keeper(Arc::default());
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     // Run long enough for the cluster to go idle, so that no rule timer publishes the view.
     for number in 1..=80 {

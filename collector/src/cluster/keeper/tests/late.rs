@@ -1,8 +1,10 @@
 //! Tests of events that arrive late.
 
 use expect_test::expect;
+use facts::journal::{Journal, Mishap, RecordEntry};
 
 use super::*;
+use crate::cluster::keeper::state::Input;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -105,55 +107,72 @@ fn clock_skew_does_not_make_events_late() {
     assert!(late_sentences(&mut harness).is_empty());
 }
 
+/// Lets pve-01 report that its journal ended 100 s before its boot.
+fn report_boot(harness: &mut KeeperHarness, mishap: Mishap, booted_s_ago: i64, joined_s_ago: i64) {
+    let ago = |seconds: i64| {
+        jiff::Timestamp::from_millisecond(harness.now.unix_ms - seconds * 1_000).unwrap()
+    };
+    let mut journal = Journal::default();
+    journal.record.entries.push(RecordEntry {
+        mishap,
+        at: ago(booted_s_ago + 100),
+        until: None,
+        quote: String::new(),
+    });
+    let power = facts::system::power::Power {
+        booted_at: Some(ago(booted_s_ago)),
+        ..Default::default()
+    };
+    let facts = vec![
+        known(
+            v1::Family::Journal,
+            &serde_json::to_string(&journal).unwrap(),
+            0,
+        ),
+        known(
+            v1::Family::Power,
+            &serde_json::to_string(&power).unwrap(),
+            0,
+        ),
+    ];
+
+    let joined = Input::EnrolledSince(name("pve-01"), ago(joined_s_ago));
+    harness.state.apply(joined, harness.now);
+    for _ in 0..2 {
+        let stream = harness.open(hello("pve-01"));
+        harness.say(stream, report(facts.clone()));
+        harness.advance(60_000);
+    }
+}
+
 #[test]
 fn crash_with_the_collector_is_recorded_once() {
-    use facts::journal::{Journal, Mishap, RecordEntry};
-
-    for (mishap, booted_s_ago, was_watched, count) in [
-        (Mishap::NoTrace, 30, true, 1),
-        (Mishap::Planned, 30, true, 0),
-        (Mishap::NoTrace, 3_600, true, 0),
+    for (mishap, booted_s_ago, joined_s_ago, count) in [
+        (Mishap::NoTrace, 30, 86_400, 1),
+        (Mishap::Planned, 30, 86_400, 0),
+        (Mishap::NoTrace, 3_600, 86_400, 0),
         // A new installation.
-        (Mishap::NoTrace, 30, false, 0),
+        (Mishap::NoTrace, 30, 10, 0),
     ] {
         let mut harness = KeeperHarness::new();
-        let ago = |seconds: i64| {
-            jiff::Timestamp::from_millisecond(harness.now.unix_ms - seconds * 1_000).unwrap()
-        };
-        let mut journal = Journal::default();
-        journal.record.entries.push(RecordEntry {
-            mishap,
-            at: ago(booted_s_ago + 100),
-            until: None,
-            quote: String::new(),
-        });
-        let power = facts::system::power::Power {
-            booted_at: Some(ago(booted_s_ago)),
-            ..Default::default()
-        };
-        let facts = vec![
-            known(
-                v1::Family::Journal,
-                &serde_json::to_string(&journal).unwrap(),
-                0,
-            ),
-            known(
-                v1::Family::Power,
-                &serde_json::to_string(&power).unwrap(),
-                0,
-            ),
-        ];
-
-        if was_watched {
-            let last_heard = ago(booted_s_ago + 100);
-            harness.state.remembered(&name("pve-01"), last_heard);
-        }
-
-        for _ in 0..2 {
-            let stream = harness.open(hello("pve-01"));
-            harness.say(stream, report(facts.clone()));
-            harness.advance(60_000);
-        }
+        report_boot(&mut harness, mishap, booted_s_ago, joined_s_ago);
         assert_eq!(late_sentences(&mut harness).len(), count);
+    }
+}
+
+#[test]
+fn crash_that_an_earlier_run_reported_is_not_repeated() {
+    // The journal ends when the node falls silent, or in a later crash.
+    for (booted_s_ago, count) in [(200, 0), (30, 1)] {
+        let ledger = Arc::new(Memory::new());
+        let mut earlier = KeeperHarness::with(Arc::clone(&ledger), 1);
+        let stream = earlier.open(hello("pve-01"));
+        earlier.say(stream, report(Vec::new()));
+        earlier.advance(300_000);
+
+        let mut harness = KeeperHarness::with(ledger, 2);
+        harness.now.unix_ms = earlier.now.unix_ms;
+        report_boot(&mut harness, Mishap::NoTrace, booted_s_ago, 86_400);
+        assert_eq!(late_sentences(&mut harness).len(), count, "{booted_s_ago}");
     }
 }

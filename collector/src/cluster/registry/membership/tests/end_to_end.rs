@@ -166,7 +166,7 @@ impl Counting {
             epoch: 1,
             member_epoch: None,
         };
-        let keepers = Keepers::new(Arc::new(Memory::new()), None, "0.1.0", 7, own);
+        let keepers = Keepers::new(Arc::new(Memory::new()), "0.1.0", 7, own);
         let keepers = Arc::new(keepers);
         let mut roster = Roster::new(Arc::clone(&identities), Arc::clone(&keepers));
         roster.update_keepers().await.unwrap();

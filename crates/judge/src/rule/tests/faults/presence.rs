@@ -110,23 +110,6 @@ fn finds_nothing_if_all_agents_are_silent() {
 }
 
 #[test]
-fn names_the_last_report_from_before_the_start() {
-    let mut fixture = ClusterFixture::with_nodes(1);
-    fixture.connection("pve-01", ConnectionState::NeverHeard);
-    let record = fixture
-        .cluster
-        .monitoring
-        .agents
-        .entry(crate::testing::node_name(1));
-    record.or_default().earlier_report = Some(jiff::Timestamp::UNIX_EPOCH);
-    assert!(
-        findings_of(NODE_SILENT, &fixture.scene())[0].evidence[0]
-            .words
-            .ends_with("at about 1970-01-01T00:00:00Z")
-    );
-}
-
-#[test]
 fn ignores_a_revoked_node() {
     let mut fixture = ClusterFixture::healthy();
     fixture.connection("pve-04", ConnectionState::Revoked);
