@@ -124,6 +124,15 @@ pub(super) fn delete_expired_batch(
     Ok(too_old + too_many)
 }
 
+/// A part of a cluster's ledger that the size limit can shorten.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Shrinkable {
+    /// The changes of problems beyond [`KEPT_CHANGES`].
+    Changes { spare: u64 },
+    /// Sorts last, so that it is chosen if neither part has a byte to spare.
+    Events,
+}
+
 /// If the ledger is too large, shortens what takes the most room: the events of a cluster, at its largest
 /// node, or a cluster's history of problems.
 pub(super) fn shrink_if_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
@@ -134,19 +143,27 @@ pub(super) fn shrink_if_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u6
     let mut largest = None;
     for row in sql.query(SIZES, &[])? {
         let (cluster, event_bytes): (String, _) = (row.get(0)?, row.count(1)?);
-        let spare_changes = row.count(2)?.saturating_sub(KEPT_CHANGES);
+        let spare = row.count(2)?.saturating_sub(KEPT_CHANGES);
         largest = largest
-            .max(Some((event_bytes, cluster.clone(), 0)))
-            .max(Some((spare_changes * CHANGE_BYTES, cluster, spare_changes)));
+            .max(Some((event_bytes, cluster.clone(), Shrinkable::Events)))
+            .max(Some((
+                spare * CHANGE_BYTES,
+                cluster,
+                Shrinkable::Changes { spare },
+            )));
     }
 
-    match largest {
-        Some((_, cluster, _)) if !sql.can_write_cluster(&cluster)? => Ok(0),
-        Some((_, cluster, 0)) => delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE),
-        Some((_, cluster, spare)) => {
+    let Some((_, cluster, part)) = largest else {
+        return Ok(0);
+    };
+    if !sql.can_write_cluster(&cluster)? {
+        return Ok(0);
+    }
+    match part {
+        Shrinkable::Events => delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE),
+        Shrinkable::Changes { spare } => {
             super::faults::forget_oldest(sql, &cluster, spare.min(MAX_REMOVED_AT_ONCE))
         }
-        None => Ok(0),
     }
 }
 
