@@ -176,22 +176,21 @@ fn read_entry(text: &mut impl BufRead, line: u64) -> Result<Entry, ReplayError> 
         return Err(ReplayError::NoEnd);
     }
 
-    let entry: Entry = match serde_json::from_str(&json) {
-        Ok(entry) => entry,
-        Err(error) => {
+    // A file in another format can fail to parse, and its number then explains that best.
+    let entry = serde_json::from_str::<Entry>(&json);
+    let format = match entry.as_ref().map(|entry| &entry.input) {
+        Ok(Input::Start(start)) => Some(start.format),
+        Ok(_) => None,
+        Err(_) => {
             let json = json.parse::<Value>().unwrap_or_default();
-            let format = json.pointer("/input/start/format").and_then(Value::as_u64);
-            return Err(match format {
-                Some(other) if other != FORMAT => ReplayError::Format(other),
-                _ => ReplayError::Entry(line, error),
-            });
+            json.pointer("/input/start/format").and_then(Value::as_u64)
         }
     };
-    if let Input::Start(start) = &entry.input
-        && start.format != FORMAT
-    {
-        return Err(ReplayError::Format(start.format));
+    if let Some(other) = format.filter(|format| *format != FORMAT) {
+        return Err(ReplayError::Format(other));
     }
+
+    let entry = entry.map_err(|error| ReplayError::Entry(line, error))?;
     if entry.at.mono_ms > MAX_BOOTTIME_MS || Timestamp::from_millisecond(entry.at.unix_ms).is_err()
     {
         return Err(ReplayError::Time(line));
