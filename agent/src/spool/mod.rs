@@ -101,12 +101,12 @@ pub struct Spool {
     /// The queue's files, oldest first. New records are appended to the last one.
     segments: VecDeque<Segment>,
     newest: File,
-    id: [u8; 16],
-    next: u64,
+    range: SpoolRange,
     cursor: Option<String>,
     position: AckPosition,
     places: RecordPlaces,
-    range: watch::Sender<SpoolRange>,
+    /// The copy of `range` that the streams read.
+    published: watch::Sender<SpoolRange>,
     /// Whether the newest file ends in a failed write, and must be truncated before the next one.
     needs_truncation: bool,
     dropped: u64,
@@ -140,7 +140,7 @@ impl Spool {
 
         let open = || Self::open_existing(dir, lock.try_clone()?, max_bytes.max(MIN_MAX_BYTES));
         let why = match open() {
-            Ok(spool) if spool.next < MAX_NUMBER => return Ok(spool),
+            Ok(spool) if spool.range.next < MAX_NUMBER => return Ok(spool),
             Ok(_) => "its numbers are impossible".to_owned(),
             // The spool can be in order on a disk that is full or read-only.
             Err(error)
@@ -177,7 +177,7 @@ impl Spool {
     /// Becomes a spool with a new id. It keeps the cursor, and one batch of the records that this process
     /// has written and no collector has.
     pub fn start_again(&mut self, why: &str) -> io::Result<()> {
-        let from = self.range.borrow().first_own.max(self.acknowledged() + 1);
+        let from = self.range.first_own.max(self.acknowledged() + 1);
         let mut kept = Vec::new();
         for item in self.read_from(from, usize::MAX).unwrap_or_default() {
             if let SpoolItem::Record(Record {
@@ -193,8 +193,8 @@ impl Spool {
         tracing::warn!("starting a new spool, because {why}");
         new.cursor = self.cursor.take();
         // Streams go on listening to the old channel.
-        self.range.send_replace(*new.range.borrow());
-        new.range = self.range.clone();
+        new.published = self.published.clone();
+        new.publish_range();
         *self = new;
         self.append(&kept).map_err(io::Error::other)
     }
@@ -221,6 +221,12 @@ impl Spool {
             }
         };
 
+        let range = SpoolRange {
+            id: header.id,
+            first: next,
+            next,
+            first_own: next,
+        };
         let mut spool = Self {
             dir: dir.to_owned(),
             lock,
@@ -228,20 +234,14 @@ impl Spool {
             segment_bytes: (max_bytes / SEGMENTS).max(MIN_SEGMENT_BYTES),
             segments: found.segments,
             newest,
-            id: header.id,
-            next,
+            range,
             cursor: found
                 .scan
                 .as_ref()
                 .map_or(header.cursor, |scan| scan.cursor.clone()),
             position: AckPosition::load(dir, &header.id),
             places: RecordPlaces::default(),
-            range: watch::Sender::new(SpoolRange {
-                id: header.id,
-                first: next,
-                next,
-                first_own: next,
-            }),
+            published: watch::Sender::new(range),
             needs_truncation: false,
             dropped: header.dropped,
             overflows: header.overflows,
@@ -285,7 +285,7 @@ impl Spool {
 
     /// The number that the next record will have.
     pub fn next_number(&self) -> u64 {
-        self.next
+        self.range.next
     }
 
     /// Writes records, syncing once per segment. On `Ok` they are on disk. After an error,
@@ -304,7 +304,7 @@ impl Spool {
             self.truncate_failed_write()?;
 
             let room = self.segment_bytes.saturating_sub(self.newest_bytes());
-            let (mut bytes, mut next, mut cursor) = (Vec::new(), self.next, None);
+            let (mut bytes, mut next, mut cursor) = (Vec::new(), self.range.next, None);
             while let Some((record, tail)) = rest.split_first() {
                 let (record, is_left_out) = within_limits(record);
                 if (bytes.len() + encoded_bytes(&record)) as u64 > room {
@@ -322,7 +322,7 @@ impl Spool {
                 continue;
             }
             self.write(&bytes)?;
-            self.next = next;
+            self.range.next = next;
             self.cursor = cursor.or(self.cursor.take());
         }
         Ok(())
@@ -370,7 +370,7 @@ impl Spool {
     fn first_after(&self, index: usize) -> u64 {
         self.segments
             .get(index + 1)
-            .map_or(self.next, |segment| segment.first)
+            .map_or(self.range.next, |segment| segment.first)
     }
 
     /// Starts a new segment, and drops the oldest ones if the size limit requires it.
@@ -393,8 +393,8 @@ impl Spool {
         // The new header records which segments are dropped before they are deleted, so a crash in
         // between is safe.
         let header = SegmentHeader {
-            id: self.id,
-            first: self.next,
+            id: self.range.id,
+            first: self.range.next,
             oldest,
             dropped: self.dropped + lost,
             overflows: self.overflows + u64::from(lost > 0),
@@ -402,7 +402,7 @@ impl Spool {
         };
         self.newest = segment::create(&self.dir, &header)?;
         self.segments.push_back(Segment {
-            first: self.next,
+            first: self.range.next,
             bytes: HEADER_BYTES as u64,
         });
         (self.dropped, self.overflows) = (header.dropped, header.overflows);
@@ -429,29 +429,28 @@ impl Spool {
     pub fn first_number(&self) -> u64 {
         self.segments
             .front()
-            .map_or(self.next, |segment| segment.first)
+            .map_or(self.range.next, |segment| segment.first)
     }
 
     /// Subscribes to the range of records, which is published after each append.
     pub fn listen(&self) -> watch::Receiver<SpoolRange> {
-        self.range.subscribe()
+        self.published.subscribe()
     }
 
-    fn publish_range(&self) {
-        let numbers = (self.first_number(), self.next);
-        self.range
-            .send_modify(|range| (range.first, range.next) = numbers);
+    fn publish_range(&mut self) {
+        self.range.first = self.first_number();
+        self.published.send_replace(self.range);
     }
 
     /// Returns the number of the last record that the collector has acknowledged.
     pub fn acknowledged(&self) -> u64 {
-        self.position.up_to().min(self.next.saturating_sub(1))
+        self.position.up_to().min(self.range.next.saturating_sub(1))
     }
 
     /// Notes that the collector has all records up to this number, and frees their segments. The
     /// last segment stays, and with it the journal cursor.
     pub fn acknowledge(&mut self, up_to: u64, now: Instant) -> Result<(), SpoolError> {
-        let last = self.next.saturating_sub(1);
+        let last = self.range.next.saturating_sub(1);
         let saved = self.position.advance(up_to.min(last), now);
         while self.segments.len() > 1 && self.first_after(0) <= self.acknowledged() + 1 {
             self.remove_oldest()
@@ -489,7 +488,7 @@ impl Spool {
             reached = Some((segment.first, at));
         }
 
-        batch.add_gap_before(self.next);
+        batch.add_gap_before(self.range.next);
         if let Some((segment, at)) = reached {
             self.places.keep(RecordPlace {
                 number: batch.expected,
@@ -501,10 +500,10 @@ impl Spool {
     }
 
     pub fn state(&self) -> SpoolState {
-        let (first, last) = (self.first_number(), self.next.saturating_sub(1));
+        let (first, last) = (self.first_number(), self.range.next.saturating_sub(1));
         let has_any = first <= last;
         SpoolState {
-            id: to_hex(&self.id),
+            id: to_hex(&self.range.id),
             first: has_any.then_some(first),
             last: has_any.then_some(last),
             bytes: self.bytes(),
