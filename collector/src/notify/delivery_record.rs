@@ -1,6 +1,9 @@
 //! Remembers when a receiver last accepted a message, across restarts.
 //!
 //! Each receiver has a small file in the state directory. No alert waits for it.
+//!
+//! Without it, every restart would show "Alerts go nowhere" until the next alert. The database is the
+//! wrong place: members share it, but each reaches the receivers by itself.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write as _};
