@@ -1,6 +1,6 @@
 //! Keeps results that are expensive to compute from a cluster until the facts behind them change.
 
-use std::any::Any;
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -9,45 +9,58 @@ use super::{FreshNode, Node, Now};
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 
-/// A value that is computed from a cluster's facts.
-pub(crate) trait Derived: Any + Send + Sync {
-    /// Returns the value for the cluster in which `node` has new facts, or `None` if it has to be
-    /// computed again.
-    fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>>;
+/// The part of the cache that `topology` implements, because that module is built on this one.
+pub(crate) trait GraphCache {
+    type Graph;
+
+    /// Returns the graph for the cluster in which `node` has new facts, or `None` if it has to be
+    /// built again.
+    fn after_update(graph: &Arc<Self::Graph>, node: &Node, now: Now) -> Option<Arc<Self::Graph>>;
 }
 
-/// Holds one derived value, which is computed on first use and shared by the cluster's clones.
+type Graph = <Cache as GraphCache>::Graph;
+
+/// The results that a cluster shares with its clones. Each is computed on first use.
 #[derive(Clone, Default)]
 pub struct Cache {
-    value: Arc<OnceLock<Arc<dyn Derived>>>,
-    /// The last value that became invalid. Parts of it can go into the next one.
-    earlier: Option<Arc<dyn Derived>>,
-    /// The value that was last computed because `value` did not fit a clone, or a later time.
-    substitute: Arc<Mutex<Option<Arc<dyn Derived>>>>,
-    checked: Arc<Mutex<Checked>>,
+    graph: Arc<OnceLock<Arc<Graph>>>,
+    /// The last graph that became invalid. Parts of it can go into the next one.
+    earlier: Option<Arc<Graph>>,
+    /// The graph that was last built because `graph` did not fit a clone, or a later time.
+    substitute: Arc<Mutex<Option<Arc<Graph>>>>,
+    /// For each kind, facts that all say the same. A fact never changes, and a weak pointer keeps its
+    /// address from being reused, so this holds for every clone of the cluster.
+    alike: Arc<Mutex<BTreeMap<Family, Vec<Weak<Fact>>>>>,
+    pub(crate) searches: Arc<Searches>,
 }
 
-/// Results about single facts. A fact never changes, and a weak pointer keeps its address from being
-/// reused, so these results hold for every clone of the cluster.
+/// The searches through large facts that find nothing in a healthy cluster.
 #[derive(Default)]
-struct Checked {
-    /// For each kind, facts that all say the same.
-    alike: BTreeMap<Family, Vec<Weak<Fact>>>,
-    /// For each search, the input in which it last found nothing.
-    in_vain: BTreeMap<&'static str, SearchInput>,
+pub(crate) struct Searches {
+    pub(crate) drifted_files: Search<()>,
+    pub(crate) split_brain: Search<()>,
+    /// It also reads the addresses of each node.
+    pub(crate) rejoin_risks: Search<Vec<Option<Vec<IpAddr>>>>,
+    /// These also read their limits.
+    pub(crate) knet_latency: Search<u64>,
+    pub(crate) knet_loss: Search<u64>,
 }
 
-struct SearchInput {
+/// The input in which a search last found nothing. `O` is what it reads besides facts.
+#[derive(Default)]
+pub(crate) struct Search<O>(Mutex<Option<SearchInput<O>>>);
+
+struct SearchInput<O> {
     nodes: Vec<NodeName>,
     facts: Vec<Option<Weak<Fact>>>,
-    other: Box<dyn Any + Send>,
+    other: O,
 }
 
-impl SearchInput {
-    /// Whether both have the same nodes, the very same facts, and an equal `other` of type `O`.
-    fn matches<O: Any + PartialEq>(&self, input: &Self) -> bool {
+impl<O: PartialEq> SearchInput<O> {
+    /// Whether both have the same nodes, the very same facts, and an equal `other`.
+    fn matches(&self, input: &Self) -> bool {
         self.nodes == input.nodes
-            && self.other.downcast_ref::<O>() == input.other.downcast_ref::<O>()
+            && self.other == input.other
             && self.fact_addresses().eq(input.fact_addresses())
     }
 
@@ -58,35 +71,63 @@ impl SearchInput {
     }
 }
 
-impl Cache {
-    /// Returns the cached value, or computes it with `init`, which gets the last outdated value.
-    /// Returns `None` if the cache holds a value of another type.
-    pub(crate) fn get_or_init<T: Derived>(&self, init: impl FnOnce(Option<&T>) -> T) -> Option<&T> {
-        let earlier = self.earlier.as_ref().and_then(downcast::<T>);
-        downcast(self.value.get_or_init(|| Arc::new(init(earlier))))
-    }
-
-    /// Returns a value for callers that the cached one does not suit: the last such value if it
-    /// `fits`, or else a new one from `init`.
-    pub(crate) fn substitute<T: Derived>(
+impl<O: PartialEq> Search<O> {
+    /// Runs `search`, unless it found nothing in the same facts before. It must read nothing but the
+    /// nodes' names, these kinds of facts and `other`; tests check its result anyway.
+    pub(crate) fn run<T>(
         &self,
-        fits: impl FnOnce(&T) -> bool,
-        init: impl FnOnce() -> T,
-    ) -> Arc<T> {
-        let mut slot = self
-            .substitute
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if let Some(last) = slot.clone()
-            && let Ok(last) = Arc::downcast::<T>(last)
-            && fits(&last)
-        {
-            return last;
+        nodes: &[FreshNode<'_>],
+        families: &[Family],
+        other: O,
+        search: impl FnOnce() -> Vec<T>,
+    ) -> Vec<T> {
+        let mut facts = Vec::with_capacity(nodes.len() * families.len());
+        for node in nodes {
+            for family in families {
+                facts.push(node.shared_fact(*family).map(Arc::downgrade));
+            }
+        }
+        let input = SearchInput {
+            nodes: nodes.iter().map(|node| node.name().clone()).collect(),
+            facts,
+            other,
+        };
+
+        if lock(&self.0).as_ref().is_some_and(|it| it.matches(&input)) {
+            #[cfg(any(test, feature = "testing"))]
+            if super::testing::VERIFIES_CACHE.load(std::sync::atomic::Ordering::Relaxed) {
+                assert!(search().is_empty(), "a search reads more than {families:?}");
+            }
+            return Vec::new();
         }
 
-        let value = Arc::new(init());
-        *slot = Some(Arc::<T>::clone(&value));
-        value
+        let found = search();
+        if found.is_empty() {
+            *lock(&self.0) = Some(input);
+        }
+        found
+    }
+}
+
+impl Cache {
+    /// Returns the cached graph, or builds it. `build` gets the last outdated one.
+    pub(crate) fn graph(&self, build: impl FnOnce(Option<&Graph>) -> Graph) -> &Graph {
+        let earlier = self.earlier.as_deref();
+        self.graph.get_or_init(|| Arc::new(build(earlier)))
+    }
+
+    /// Returns a graph for callers that the cached one does not suit: the last such graph if it
+    /// `fits`, or else a new one.
+    pub(crate) fn substitute(
+        &self,
+        fits: impl FnOnce(&Graph) -> bool,
+        build: impl FnOnce() -> Graph,
+    ) -> Arc<Graph> {
+        let mut slot = lock(&self.substitute);
+        match slot.clone() {
+            Some(last) if fits(&last) => last,
+            _ => Arc::clone(slot.insert(Arc::new(build()))),
+        }
     }
 
     /// Whether all these facts say the same. Compares only those that are new since the last such
@@ -97,8 +138,8 @@ impl Cache {
         facts: &[&Arc<Fact>],
         is_same: impl Fn(&Fact, &Fact) -> bool,
     ) -> bool {
-        let mut checked = self.lock_checked();
-        let alike = checked.alike.entry(family).or_default();
+        let mut by_family = lock(&self.alike);
+        let alike = by_family.entry(family).or_default();
 
         let mut known: Option<&Fact> = None;
         let mut new: Vec<&Fact> = Vec::new();
@@ -122,74 +163,26 @@ impl Cache {
         are_alike
     }
 
-    /// Runs `search`, unless it found nothing in the same facts before. It must read nothing but the
-    /// nodes' names, these kinds of facts and `other`; debug builds check its result anyway.
-    pub fn search<T, O: Any + Send + PartialEq>(
-        &self,
-        name: &'static str,
-        nodes: &[FreshNode<'_>],
-        families: &[Family],
-        other: O,
-        search: impl FnOnce() -> Vec<T>,
-    ) -> Vec<T> {
-        let mut facts = Vec::with_capacity(nodes.len() * families.len());
-        for node in nodes {
-            for family in families {
-                facts.push(node.shared_fact(*family).map(Arc::downgrade));
-            }
-        }
-        let input = SearchInput {
-            nodes: nodes.iter().map(|node| node.name().clone()).collect(),
-            facts,
-            other: Box::new(other),
-        };
-
-        let was_in_vain = self
-            .lock_checked()
-            .in_vain
-            .get(name)
-            .is_some_and(|last| last.matches::<O>(&input));
-        if was_in_vain {
-            #[cfg(any(test, feature = "testing"))]
-            if super::testing::VERIFIES_CACHE.load(std::sync::atomic::Ordering::Relaxed) {
-                assert!(search().is_empty(), "{name} reads more than it declares");
-            }
-            return Vec::new();
-        }
-
-        let found = search();
-        if found.is_empty() {
-            self.lock_checked().in_vain.insert(name, input);
-        }
-        found
-    }
-
-    fn lock_checked(&self) -> MutexGuard<'_, Checked> {
-        self.checked.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keeps the cached value if `node`'s new facts leave it valid, and otherwise clears it.
+    /// Keeps the cached graph if `node`'s new facts leave it valid, and otherwise clears it.
     pub(super) fn update(&mut self, node: &Node, now: Now) {
-        let Some(value) = self.value.get().cloned() else {
+        let Some(graph) = self.graph.get().cloned() else {
             return;
         };
         self.earlier = None;
-        match Arc::clone(&value).after_update(node, now) {
-            Some(kept) if Arc::ptr_eq(&kept, &value) => {}
-            Some(kept) => self.value = Arc::new(OnceLock::from(kept)),
+        match Self::after_update(&graph, node, now) {
+            Some(kept) if Arc::ptr_eq(&kept, &graph) => {}
+            Some(kept) => self.graph = Arc::new(OnceLock::from(kept)),
             None => {
-                self.value = Arc::new(OnceLock::new());
-                self.earlier = Some(value);
+                self.graph = Arc::default();
+                self.earlier = Some(graph);
                 self.substitute = Arc::default();
             }
         }
     }
 }
 
-fn downcast<T: Derived>(value: &Arc<dyn Derived>) -> Option<&T> {
-    let value: &dyn Derived = &**value;
-    let value: &dyn Any = value;
-    value.downcast_ref()
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A cache is no part of the cluster's state.

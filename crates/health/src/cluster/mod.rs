@@ -33,7 +33,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Serialize};
 
 pub use cache::Cache;
-pub(crate) use cache::Derived;
+pub(crate) use cache::{GraphCache, Search};
 pub use connection::ConnectionState;
 pub use flood::Surplus;
 pub use freshness::limit_ms;

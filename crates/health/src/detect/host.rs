@@ -37,10 +37,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     faults.extend(disagreement(&world.nodes));
 
     let inputs = [Family::Corosync, Family::CorosyncConf];
-    let cache = &world.cluster.cache;
-    faults.extend(cache.search("drift", &world.nodes, &inputs, (), || {
-        drifted_files(&world.nodes)
-    }));
+    let search = &world.cluster.cache.searches.drifted_files;
+    faults.extend(search.run(&world.nodes, &inputs, (), || drifted_files(&world.nodes)));
 }
 
 /// Returns one fault for all clocks, because the nodes usually share their time servers.

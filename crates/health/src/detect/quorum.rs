@@ -290,8 +290,8 @@ fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
 
 /// Finds the faults of a cluster whose nodes still report quorum.
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
-    let (nodes, cache) = (&world.nodes, &world.cluster.cache);
-    faults.extend(cache.search("split", nodes, &[Family::Corosync], (), || {
+    let (nodes, search) = (&world.nodes, &world.cluster.cache.searches.split_brain);
+    faults.extend(search.run(nodes, &[Family::Corosync], (), || {
         Vec::from_iter(split_brain(nodes))
     }));
     faults.extend(stuck_membership(world));

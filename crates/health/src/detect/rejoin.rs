@@ -87,9 +87,8 @@ fn rejoin_risks(world: &World<'_>) -> Vec<RejoinRisk> {
     }
 
     let addresses = Vec::from_iter(nodes.iter().map(interface_addresses));
-    cluster
-        .cache
-        .search("rejoin", nodes, &INPUTS, addresses, search)
+    let cached = &cluster.cache.searches.rejoin_risks;
+    cached.run(nodes, &INPUTS, addresses, search)
 }
 
 /// Returns the risks that the nodes would have if `corosync.conf.new` replaced the cluster's file.

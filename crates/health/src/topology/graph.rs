@@ -10,7 +10,7 @@ use super::tested::Tested;
 use super::trace::{Tracer, guest_network, running_guests, storage_users};
 use super::{Need, PathState, Stack, cables};
 use crate::cluster::ConnectionState;
-use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
+use crate::cluster::{Cache, Cluster, FreshNode, GraphCache, HeldFact, Node, Now, limit_ms};
 use crate::element::purpose::Purpose;
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
@@ -755,7 +755,8 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
 }
 
 /// A graph, and the facts and parts that it was built from.
-struct CachedGraph {
+#[derive(Clone)]
+pub(crate) struct CachedGraph {
     inputs: Vec<Arc<NodeInputs>>,
     directory: Arc<Directory>,
     traces: Arc<BTreeMap<NodeName, Arc<NodeTrace>>>,
@@ -847,37 +848,34 @@ impl Cluster {
     /// Returns the graph of needs and paths. It is rebuilt only after the network has changed.
     pub fn graph(&self, now: Now) -> Arc<Graph> {
         let build = |earlier: Option<&CachedGraph>| CachedGraph::build(self, now, earlier);
-        let cached = self.cache.get_or_init::<CachedGraph>(build);
-        if let Some(cached) = cached.filter(|cached| cached.is_unchanged(self, now)) {
+        let cached = self.cache.graph(build);
+        if cached.is_unchanged(self, now) {
             return Arc::clone(&cached.graph);
         }
 
         // Nodes go silent without an update, and clones of the cluster can differ.
         let substitute = self.cache.substitute(
             |last: &CachedGraph| last.has_same_inputs(self, now),
-            || CachedGraph::build(self, now, cached),
+            || CachedGraph::build(self, now, Some(cached)),
         );
         Arc::clone(&substitute.graph)
     }
 }
 
-impl Derived for CachedGraph {
+impl GraphCache for Cache {
+    type Graph = CachedGraph;
+
     /// Drops the graph if the node's new facts change it, or if some of them have gone stale.
-    fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>> {
-        let before = self.unchanged_inputs_of(node, now)?;
+    fn after_update(cached: &Arc<CachedGraph>, node: &Node, now: Now) -> Option<Arc<CachedGraph>> {
+        let before = cached.unchanged_inputs_of(node, now)?;
         if Arc::ptr_eq(&before.all_facts, &node.seen.facts) {
-            return Some(self);
+            return Some(Arc::clone(cached));
         }
 
-        let mut inputs = self.inputs.clone();
-        if let Some(own) = inputs.iter_mut().find(|own| Arc::ptr_eq(own, before)) {
+        let mut kept = CachedGraph::clone(cached);
+        if let Some(own) = kept.inputs.iter_mut().find(|own| Arc::ptr_eq(own, before)) {
             *own = Arc::new(NodeInputs::of(node, now));
         }
-        Some(Arc::new(Self {
-            inputs,
-            directory: Arc::clone(&self.directory),
-            traces: Arc::clone(&self.traces),
-            graph: Arc::clone(&self.graph),
-        }))
+        Some(Arc::new(kept))
     }
 }

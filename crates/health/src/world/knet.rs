@@ -10,7 +10,7 @@ use facts::corosync::{Corosync, LinkPeer};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts, Family};
 
-use crate::cluster::{FreshNode, TransitionTimes, witness};
+use crate::cluster::{FreshNode, Search, TransitionTimes, witness};
 use crate::element::Element;
 use crate::world::World;
 use crate::world::membership::names;
@@ -180,10 +180,14 @@ pub fn statistics<'a>(
 }
 
 /// Whether some node reports `limit` or more in this field of knet's statistics.
-pub(crate) fn has_statistic_from(world: &World<'_>, field: &'static str, limit: u64) -> bool {
-    let (nodes, cache) = (&world.nodes, &world.cluster.cache);
-    let found = cache.search(field, nodes, &[Family::Cmap], limit, || {
-        let maps = nodes.iter().filter_map(|node| node.cmap());
+pub(crate) fn has_statistic_from(
+    world: &World<'_>,
+    field: &str,
+    limit: u64,
+    search: &Search<u64>,
+) -> bool {
+    let found = search.run(&world.nodes, &[Family::Cmap], limit, || {
+        let maps = world.nodes.iter().filter_map(|node| node.cmap());
         let mut entries = maps.flat_map(|cmap| cmap.below(STATISTICS));
         let high =
             entries.find(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field));

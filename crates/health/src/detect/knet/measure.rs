@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use facts::corosync::cmap::RECENT_LOSS;
+use facts::corosync::cmap::{RECENT_LATENCY, RECENT_LOSS};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
 
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, Search};
 use crate::element::purpose::Purpose;
 use crate::topology::Stack;
 use crate::world::World;
@@ -96,9 +96,20 @@ pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
     })
 }
 
+/// Returns the latencies of the connections, if some reach `limit_us`.
+pub(super) fn latencies<'a>(world: &World<'a>, limit_us: u64) -> Measures<'a> {
+    let search = &world.cluster.cache.searches.knet_latency;
+    statistic(world, RECENT_LATENCY, limit_us, search)
+}
+
 /// Returns one of knet's statistics for the connections that are up, if some value reaches `limit`.
-pub(super) fn statistic<'a>(world: &World<'a>, field: &'static str, limit: u64) -> Measures<'a> {
-    if !knet::has_statistic_from(world, field, limit) {
+fn statistic<'a>(
+    world: &World<'a>,
+    field: &'static str,
+    limit: u64,
+    search: &Search<u64>,
+) -> Measures<'a> {
+    if !knet::has_statistic_from(world, field, limit, search) {
         return Measures::new();
     }
     collect(world, |node| {
@@ -110,7 +121,8 @@ pub(super) fn statistic<'a>(world: &World<'a>, field: &'static str, limit: u64) 
 
 /// Returns the thousandths of their pings that the connections lose, if some reach `limit`.
 pub(super) fn losses<'a>(world: &World<'a>, limit: u64) -> Measures<'a> {
-    let mut measures = statistic(world, RECENT_LOSS, limit);
+    let search = &world.cluster.cache.searches.knet_loss;
+    let mut measures = statistic(world, RECENT_LOSS, limit, search);
     if measures.is_empty() {
         return measures;
     }

@@ -12,7 +12,6 @@ mod measure;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::corosync::cmap::RECENT_LATENCY;
 use facts::name::{LinkNumber, NodeName};
 use facts::network::active_tests::Delivery;
 use facts::report::{Facts as _, Family};
@@ -80,7 +79,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         (Mode::Flaps, &measure::flaps(world), 1),
         (
             Mode::Slow,
-            &measure::statistic(world, RECENT_LATENCY, latency_us),
+            &measure::latencies(world, latency_us),
             latency_us,
         ),
         (
