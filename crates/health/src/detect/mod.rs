@@ -20,6 +20,7 @@ mod migration;
 mod mtu;
 mod own;
 mod path;
+mod peers;
 mod port;
 mod presence;
 mod qdevice;

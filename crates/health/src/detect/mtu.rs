@@ -8,6 +8,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::network::link::Link;
 use facts::report::{Facts as _, Family};
 
+use super::peers::Comparison;
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -188,26 +189,17 @@ fn check_peers(world: &World<'_>, places: &mut Places) {
             continue;
         }
 
-        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
-        for peer in members.peers.values() {
-            *counts.entry(peer.bytes).or_default() += 1;
-        }
-        let Some((usual_bytes, agreeing)) = counts.into_iter().max_by_key(|(_, count)| *count)
-        else {
-            continue;
-        };
-
-        let half = (members.peers.len() + awaited) / 2;
-        if agreeing + awaited <= half {
-            // Even the nodes that have not reported yet cannot make a majority. The place is the
-            // cluster, because it must not depend on which nodes differ.
+        let mtus = Comparison::new(members.peers.values().map(|peer| peer.bytes), awaited);
+        let usual_bytes = mtus.usual;
+        if mtus.is_tie() {
+            // The place is the cluster, because it must not depend on which nodes differ.
             places.add(
                 Element::Cluster,
                 None,
                 MtuMismatch::Tie(members.to_segment()),
             );
         }
-        if agreeing <= half {
+        if !mtus.has_majority() {
             continue;
         }
 

@@ -6,6 +6,7 @@ use facts::name::NodeName;
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
+use super::peers::Comparison;
 use crate::fault::{Fault, LinkFault, Than};
 use crate::topology::is_nic;
 use crate::world::World;
@@ -53,24 +54,16 @@ pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     for ((name, ..), mut ports) in groups {
-        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
-        for port in &ports {
-            *counts.entry(port.best_mbps).or_default() += 1;
-        }
-        let (usual_mbps, agree) = counts
-            .into_iter()
-            .max_by_key(|(_, count)| *count)
-            .unwrap_or_default();
+        let speeds = Comparison::new(ports.iter().map(|port| port.best_mbps), unknown_nodes);
+        let usual_mbps = speeds.usual;
+        let is_outvoted = speeds.agreeing >= MIN_AGREE && speeds.has_majority();
 
-        // A node whose ports are unknown could be as slow.
-        let total = ports.len() + unknown_nodes;
         ports.retain(|port| port.is_live);
         let has_witness = ports.iter().any(|port| port.best_mbps == usual_mbps);
 
         for port in &ports {
-            let is_outvoted = agree >= MIN_AGREE && agree * 2 > total;
             // A gigabit link falls back to this with a damaged cable.
-            let is_fallback = port.best_mbps <= 100 && usual_mbps >= 1_000 && agree * 2 >= total;
+            let is_fallback = port.best_mbps <= 100 && usual_mbps >= 1_000 && speeds.has_half();
             if has_witness
                 && (is_outvoted || is_fallback)
                 && let Some(kind) = LinkFault::slow(port.best_mbps, usual_mbps, Than::OtherNodes)
