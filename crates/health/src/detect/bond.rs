@@ -13,6 +13,7 @@ use facts::report::{Facts as _, Family};
 
 use super::port::{flaps, knows_duplex, link_fault};
 use crate::cluster::FreshNode;
+use crate::cluster::RememberedValue;
 use crate::fault::{Fault, Kind, LacpWait, LinkFault, PortCount, Rate, Than};
 use crate::world::{Bond, World, configured};
 
@@ -98,7 +99,13 @@ fn lacking_ports(
         return None;
     }
 
-    let mut fault = Fault::of_link(node.name(), &bond.name, kind, bond.family);
+    // A collector that restarts must still know how many ports the bond had.
+    let most = RememberedValue::Ports {
+        bond: bond.name.clone(),
+        most: all,
+    };
+    let mut fault = Fault::of_link(node.name(), &bond.name, kind, bond.family)
+        .recalling(node.name(), Some(most));
     if rests_on_file {
         fault = fault.seen_by([node.name()], Family::Interfaces);
     }

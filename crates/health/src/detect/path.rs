@@ -71,12 +71,13 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
         let (Kind::Link(kind), Some((node, port))) = (&fault.kind, fault.at.interface()) else {
             continue;
         };
-        if kind.loses_frames() || matches!(kind, LinkFault::NoLink { .. }) {
+        let loses_frames = fault.profile().effect.loses_frames();
+        if loses_frames || matches!(kind, LinkFault::NoLink { .. }) {
             ports.insert((node.clone(), port.clone()));
         }
 
         for stack in world.graph.needs_of(node).iter().flat_map(Need::stacks) {
-            if kind.loses_frames() && stack.has_port(port) {
+            if loses_frames && stack.has_port(port) {
                 ports.extend(stack.card().map(|bond| (node.clone(), bond.clone())));
             }
         }

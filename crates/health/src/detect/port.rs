@@ -11,6 +11,7 @@ use facts::report::{Facts as _, Family};
 
 use super::cable;
 use crate::cluster::FreshNode;
+use crate::cluster::RememberedValue;
 use crate::fault::{Errors, Fault, Hang, LinkFault, Rate, Than};
 use crate::topology::{is_nic, is_port};
 use crate::world::thresholds::NodeThresholds;
@@ -67,35 +68,51 @@ fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
     }
 }
 
-/// Creates the fault of an interface, with the time of the latest event that it counts.
+/// Creates the fault of an interface, with what it takes from the past: the time of the latest event
+/// that it counts, or the speed that a collector must remember to find it again after a restart.
 pub(super) fn link_fault(
     node: &FreshNode<'_>,
     name: &IfaceName,
     kind: LinkFault,
     seen_in: Family,
 ) -> Fault {
-    let past = &node.node.past;
-    let last_event_ms = match (&kind, past.ports.get(name)) {
-        (LinkFault::FailsOver(_), _) => {
-            let bond = past.bonds.get(name);
+    let (port, mut speed) = (node.port_past(name), None);
+    let last_event_ms = match kind {
+        LinkFault::FailsOver(_) => {
+            let bond = node.node.past.bonds.get(name);
             bond.and_then(|bond| bond.active_changes.latest_ms())
         }
-        (LinkFault::Flaps { .. }, Some(port)) => {
+        LinkFault::Flaps { .. } => port.and_then(|port| {
             let counted_ms = port.carrier_changes.rose_at_ms();
             port.carrier.latest_ms().max(Some(counted_ms))
+        }),
+        LinkFault::Errors(_) => {
+            port.map(|it| it.damaged.rose_at_ms().max(it.tx_errors.rose_at_ms()))
         }
-        (LinkFault::Errors(_), Some(port)) => {
-            Some(port.damaged.rose_at_ms().max(port.tx_errors.rose_at_ms()))
+        LinkFault::Overflows { .. } => port.and_then(|it| Some(it.overflows.back()?.at_ms)),
+        LinkFault::Slow {
+            usual_mbps, than, ..
+        } => {
+            speed = (than == Than::Before).then(|| RememberedValue::Speed {
+                port: name.clone(),
+                best_mbps: usual_mbps,
+            });
+            None
         }
-        (LinkFault::Overflows { .. }, Some(port)) => {
-            port.overflows.back().map(|sample| sample.at_ms)
-        }
-        _ => None,
+        LinkFault::NoLink { .. }
+        | LinkFault::Hung(_)
+        | LinkFault::HalfDuplex
+        | LinkFault::LacksPorts(_)
+        | LinkFault::Unmonitored
+        | LinkFault::PortUnanswered(_)
+        | LinkFault::BondUnanswered { .. }
+        | LinkFault::LacpSplit { .. }
+        | LinkFault::Churned { .. } => None,
     };
 
     Fault {
         last_event_ms,
-        ..Fault::of_link(node.name(), name, kind, seen_in)
+        ..Fault::of_link(node.name(), name, kind, seen_in).recalling(node.name(), speed)
     }
 }
 

@@ -8,10 +8,9 @@ use facts::network::bridge::fnv1a;
 use facts::report::Family;
 use facts::system::boot::{ChangedFile, FileSystem};
 
-use super::Step;
+use super::{Effect::*, Profile, Seen::*, Step, count};
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -73,7 +72,7 @@ pub enum BootChange {
 
 impl BootChange {
     /// Returns a number that differs after the next change, which ends an acceptance.
-    pub(super) fn id(&self) -> u32 {
+    fn id(&self) -> u32 {
         match self {
             Self::File(file) => fnv1a(file.path.as_bytes()) ^ file.fingerprint,
             Self::Argument(name) | Self::Card { name, .. } => fnv1a(name.as_bytes()),
@@ -142,35 +141,44 @@ impl Outlook {
 }
 
 impl BootFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self {
-            Self::Files { .. } => NODE_WOULD_NOT_RETURN,
-            Self::Changed(_) => BOOT_CHANGED,
-            Self::Disk(_) => DISK_UNWRITABLE,
-            Self::Mounts { .. } => MOUNT_NOT_AT_BOOT,
-            Self::Connections(_) => CONNECTION_BLOCKED,
-            Self::Setup { outlook, .. } => match outlook {
-                Outlook::Fails => BOOT_WOULD_FAIL,
-                Outlook::MightFail => BOOT_AT_RISK,
-                Outlook::WeakPoint => BOOT_WEAK_POINT,
-            },
-        }
+    pub(super) fn profile(&self) -> Profile {
+        let (rule, seen, delay) = match self {
+            Self::Files { reasons, .. }
+                if reasons.iter().all(|(it, _)| *it == Family::Packages) =>
+            {
+                (NODE_WOULD_NOT_RETURN, Cause, UPGRADE)
+            }
+            Self::Files { .. } => (NODE_WOULD_NOT_RETURN, Cause, Delay::CONFIRM),
+            Self::Changed(_) => (BOOT_CHANGED, Cause, Delay::SPREAD),
+            Self::Disk(_) => (DISK_UNWRITABLE, Cause, Delay::CONFIRM),
+            Self::Mounts { .. } => (MOUNT_NOT_AT_BOOT, Cause, Delay::SPREAD),
+            // The old connections to a server that has just died look well for some seconds.
+            Self::Connections(_) => (CONNECTION_BLOCKED, Cause, Delay::LASTING),
+            Self::Setup {
+                outlook,
+                is_upgrading,
+                ..
+            } => {
+                let delay = match is_upgrading {
+                    true => UPGRADE,
+                    false => Delay::SPREAD,
+                };
+                match outlook {
+                    Outlook::Fails => (BOOT_WOULD_FAIL, Cause, delay),
+                    Outlook::MightFail => (BOOT_AT_RISK, Cause, delay),
+                    Outlook::WeakPoint => (BOOT_WEAK_POINT, Hint, delay),
+                }
+            }
+        };
+        Profile::new(rule, seen, Latent, delay)
     }
 
-    pub(super) fn delay(&self) -> Delay {
+    pub(super) fn extent(&self) -> Vec<u32> {
         match self {
-            Self::Files { reasons, .. }
-                if reasons
-                    .iter()
-                    .all(|(family, _)| *family == Family::Packages) =>
-            {
-                UPGRADE
-            }
-            Self::Files { .. } | Self::Disk(_) => Delay::CONFIRM,
-            Self::Setup { is_upgrading, .. } if *is_upgrading => UPGRADE,
-            Self::Setup { .. } | Self::Changed(_) | Self::Mounts { .. } => Delay::SPREAD,
-            // The old connections to a server that has just died look well for some seconds.
-            Self::Connections(_) => Delay::LASTING,
+            Self::Mounts { mount_points, .. } => count(mount_points.len()),
+            Self::Changed(all) => all.iter().map(BootChange::id).collect(),
+            Self::Setup { problems, .. } => problems.iter().map(|it| it.id).collect(),
+            Self::Files { .. } | Self::Disk(_) | Self::Connections(_) => Vec::new(),
         }
     }
 }

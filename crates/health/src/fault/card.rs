@@ -6,10 +6,9 @@ use facts::name::NodeName;
 use facts::network::filters::FilterTool;
 use facts::network::guest_ports::{Attachment, GuestPort};
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -59,41 +58,25 @@ pub struct GuestCard {
 }
 
 impl CardFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self.trouble {
-            CardTrouble::Detached => GUEST_DETACHED,
-            CardTrouble::Unanswered { .. } => GUEST_UNANSWERED,
-            CardTrouble::Unheard => GUEST_CUT_OFF,
-            CardTrouble::Filtered(_) => GUEST_FILTERED,
-            CardTrouble::NotForwarded { .. } => FORWARDING_OFF,
-            CardTrouble::PeerMissing { .. } => VXLAN_PEER_MISSING,
-        }
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self.trouble {
-            CardTrouble::Unanswered {
-                is_doubt: false, ..
-            } => Effect::Harmless,
-            CardTrouble::Unanswered { is_doubt: true, .. } => Effect::Minor,
-            CardTrouble::Detached
-            | CardTrouble::Unheard
-            | CardTrouble::Filtered(_)
-            | CardTrouble::NotForwarded { .. }
-            | CardTrouble::PeerMissing { .. } => Effect::Impairs,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
+    pub(super) fn profile(&self) -> Profile {
         let is_gone = |card: &GuestCard| card.port.attachment == Attachment::Gone;
-        match self.trouble {
+        let (rule, effect, delay) = match self.trouble {
             // A container loses its card some time before it has stopped.
-            CardTrouble::Detached if self.cards.iter().all(is_gone) => Delay::LASTING,
-            CardTrouble::Detached | CardTrouble::Filtered(_) => Delay::SPREAD,
+            CardTrouble::Detached if self.cards.iter().all(is_gone) => {
+                (GUEST_DETACHED, Impairs, Delay::LASTING)
+            }
+            CardTrouble::Detached => (GUEST_DETACHED, Impairs, Delay::SPREAD),
+            CardTrouble::Filtered(_) => (GUEST_FILTERED, Impairs, Delay::SPREAD),
             // A reload of the network or of SDN passes through these states, on one node after the other.
-            CardTrouble::NotForwarded { .. } | CardTrouble::PeerMissing { .. } => Delay::LASTING,
+            CardTrouble::NotForwarded { .. } => (FORWARDING_OFF, Impairs, Delay::LASTING),
+            CardTrouble::PeerMissing { .. } => (VXLAN_PEER_MISSING, Impairs, Delay::LASTING),
             // The neighbours of an unheard guest are often about to lose their answers too.
-            CardTrouble::Unanswered { .. } | CardTrouble::Unheard => Delay::LASTING,
-        }
+            CardTrouble::Unheard => (GUEST_CUT_OFF, Impairs, Delay::LASTING),
+            CardTrouble::Unanswered { is_doubt: true, .. } => {
+                (GUEST_UNANSWERED, Minor, Delay::LASTING)
+            }
+            CardTrouble::Unanswered { .. } => (GUEST_UNANSWERED, Harmless, Delay::LASTING),
+        };
+        Profile::new(rule, Cause, effect, delay)
     }
 }

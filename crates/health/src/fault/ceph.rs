@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
 use crate::world::ceph::RETURNS_MS;
 use crate::world::delay::Delay;
 
@@ -71,23 +70,26 @@ pub struct Complaint {
 }
 
 impl CephFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self {
-            Self::DaemonsDown(_) => CEPH_DAEMONS_DOWN,
-            Self::Blocked { .. } | Self::Unanswered { .. } => CEPH_UNAVAILABLE,
-            Self::SlowHeartbeats { .. } => CEPH_HEARTBEATS_SLOW,
-            Self::Complains { .. } => CEPH_ERROR,
-        }
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self {
-            _ if self.stops_io() => Effect::Breaks,
-            Self::Complains {
-                is_error: false, ..
-            } => Effect::Minor,
-            _ => Effect::Impairs,
-        }
+    pub(super) fn profile(&self) -> Profile {
+        let restarts = Delay::timer(RESTARTS_MS);
+        let (rule, delay) = match self {
+            Self::DaemonsDown(down) if down.is_announced => {
+                (CEPH_DAEMONS_DOWN, Delay::timer(RETURNS_MS))
+            }
+            Self::DaemonsDown(_) => (CEPH_DAEMONS_DOWN, restarts),
+            Self::Blocked { .. } => (CEPH_UNAVAILABLE, restarts),
+            Self::Unanswered { .. } => (CEPH_UNAVAILABLE, Delay::timer(TURN_MS)),
+            Self::SlowHeartbeats { .. } => (
+                CEPH_HEARTBEATS_SLOW,
+                Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS),
+            ),
+            Self::Complains { .. } if self.stops_io() => (CEPH_ERROR, Delay::SPREAD),
+            Self::Complains { is_error: true, .. } => (CEPH_ERROR, restarts),
+            // Ceph warns during each recovery, and `ceph health` is the place for that.
+            Self::Complains { .. } => return Profile::new(None, Cause, Minor, restarts),
+        };
+        let effect = if self.stops_io() { Breaks } else { Impairs };
+        Profile::new(rule, Cause, effect, delay)
     }
 
     /// Whether the disks of guests hang.
@@ -97,16 +99,6 @@ impl CephFault {
             Self::Blocked { .. } => true,
             Self::Unanswered { answers_others, .. } => !answers_others,
             Self::Complains { checks, .. } => checks.iter().any(|check| check.stops_writes),
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::DaemonsDown(down) if down.is_announced => Delay::timer(RETURNS_MS),
-            Self::SlowHeartbeats { .. } => Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS),
-            Self::Unanswered { .. } => Delay::timer(TURN_MS),
-            Self::Complains { .. } if self.stops_io() => Delay::SPREAD,
-            _ => Delay::timer(RESTARTS_MS),
         }
     }
 }

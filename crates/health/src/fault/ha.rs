@@ -2,9 +2,8 @@
 
 use facts::name::NodeName;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::element::guest::Guest;
-use crate::rule::RuleId;
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -66,41 +65,27 @@ pub enum Stuck {
 }
 
 impl HaFault {
-    pub(super) fn rule(&self) -> Option<RuleId> {
-        Some(match self {
-            Self::NoMaster => HA_NO_MASTER,
-            Self::LongMaintenance { .. } => HA_MAINTENANCE_LASTING,
-            Self::Migration(_) => MIGRATION_FAILING,
-            Self::Disarmed => HA_DISARMED,
-            Self::Service {
-                state: Stuck::InError,
-                ..
-            } => HA_SERVICE_ERROR,
-            // The service waits for its node, whose absence is the news.
-            Self::Service { .. } => return None,
-            Self::SeenStalled { .. } => return None,
-            Self::PmxcfsFailed { .. } => PMXCFS_FAILED,
-        })
-    }
-
-    pub(super) fn effect(&self) -> Effect {
+    pub(super) fn profile(&self) -> Profile {
+        let read = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
         match self {
-            Self::Service {
-                state: Stuck::Frozen,
-                ..
-            } => Effect::Minor,
-            Self::LongMaintenance { .. } | Self::Migration(_) => Effect::Latent,
-            Self::SeenStalled { .. } => Effect::Harmless,
-            Self::Disarmed => Effect::Impairs,
-            _ => Effect::Breaks,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::Migration(MigrationFault::NotStarted(_)) => Delay::LASTING,
-            Self::NoMaster => Delay::timer(TAKEN_OVER_WITHIN_MS),
-            _ => Delay::CONFIRM,
+            Self::NoMaster => {
+                let delay = Delay::timer(TAKEN_OVER_WITHIN_MS);
+                Profile::new(HA_NO_MASTER, Cause, Breaks, delay)
+            }
+            Self::Disarmed => read(Some(HA_DISARMED), Impairs),
+            Self::LongMaintenance { .. } => read(Some(HA_MAINTENANCE_LASTING), Latent),
+            Self::Migration(MigrationFault::Fails { .. }) => read(Some(MIGRATION_FAILING), Latent),
+            Self::Migration(MigrationFault::NotStarted(_)) => {
+                Profile::new(MIGRATION_FAILING, Hint, Latent, Delay::LASTING)
+            }
+            Self::SeenStalled { .. } => read(None, Harmless),
+            Self::Service { state, .. } => match state {
+                Stuck::InError => read(Some(HA_SERVICE_ERROR), Breaks),
+                // The service waits for its node, whose absence is the news.
+                Stuck::Frozen => read(None, Minor),
+                Stuck::AwaitsFence | Stuck::AwaitsNode => read(None, Breaks),
+            },
+            Self::PmxcfsFailed { .. } => read(Some(PMXCFS_FAILED), Breaks),
         }
     }
 }

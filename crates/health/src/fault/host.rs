@@ -3,9 +3,8 @@
 use facts::journal::{Certainty, Meaning, RecordEntry, Symptom};
 use facts::name::NodeName;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::cluster::witness::Topic;
-use crate::rule::RuleId;
 use crate::world::ceph::RETURNS_MS;
 use crate::world::delay::Delay;
 
@@ -96,52 +95,54 @@ pub enum Difference {
 }
 
 impl HostFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self {
-            Self::Fails { first, .. } if first.certainty == Certainty::Certain => NODE_FAILING,
-            Self::Fails { .. } => KERNEL_ERRORS,
-            Self::Unsynchronised(_) => CLOCK_UNSYNCHRONISED,
-            Self::Skewed { .. } | Self::CollectorSkewed { .. } => NODE_CLOCK_SKEW,
-            Self::Expires(_) => CERTIFICATE,
-            Self::Drifted(_) => CONFIG_DRIFT,
-            Self::Unreliable(_) => NODE_UNRELIABLE,
-            Self::Overloaded(_) => NODE_OVERLOADED,
-            Self::Unstable { .. } => SERVICES_UNSTABLE,
-            Self::Disagreement { .. } => NODES_DISAGREE,
-        }
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self {
-            Self::Fails { first, .. } if first.certainty == Certainty::Isolated => Effect::Harmless,
-            Self::Unstable { worst, .. } if !worst.persists => Effect::Latent,
-            Self::Expires(_) | Self::Disagreement { .. } | Self::CollectorSkewed { .. } => {
-                Effect::Latent
-            }
-            Self::Fails { .. }
-            | Self::Drifted(_)
-            | Self::Unreliable(_)
-            | Self::Overloaded(_)
-            | Self::Unstable { .. }
-            | Self::Skewed { .. } => Effect::Impairs,
-            Self::Unsynchronised(_) => Effect::Breaks,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
+    pub(super) fn profile(&self) -> Profile {
+        let read = |rule, effect, delay| Profile::new(rule, Cause, effect, delay);
+        let hint = |rule, delay| Profile::new(rule, Hint, Latent, delay);
         match self {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.
-            Self::Fails { first, .. } if first.certainty == Certainty::Certain => Delay::LASTING,
+            Self::Fails { first, .. } if first.certainty == Certainty::Certain => {
+                read(NODE_FAILING, Impairs, Delay::LASTING)
+            }
+            Self::Fails { first, .. } if first.certainty == Certainty::Isolated => {
+                read(KERNEL_ERRORS, Harmless, Delay::CONFIRM)
+            }
+            Self::Fails { .. } => read(KERNEL_ERRORS, Impairs, Delay::CONFIRM),
             // After a boot, chrony needs some seconds to choose a server.
-            Self::Unsynchronised(_) => Delay::LASTING,
+            Self::Unsynchronised(_) => read(CLOCK_UNSYNCHRONISED, Breaks, Delay::LASTING),
+            Self::Skewed { .. } => read(NODE_CLOCK_SKEW, Impairs, Delay::CONFIRM),
+            Self::CollectorSkewed { .. } => read(NODE_CLOCK_SKEW, Latent, Delay::CONFIRM),
+            Self::Expires(_) => read(CERTIFICATE, Latent, Delay::CONFIRM),
             // A changed file reaches the nodes one after another, and corosync reloads it only then.
-            Self::Drifted(_) => Delay::LASTING,
+            Self::Drifted(_) => read(CONFIG_DRIFT, Impairs, Delay::LASTING),
+            Self::Unreliable(_) => read(NODE_UNRELIABLE, Impairs, Delay::CONFIRM),
             // A verdict counts an overload or a single stall at once, but only a long one is worth an alert.
-            Self::Overloaded(_) => Delay::TREND,
-            Self::Unstable { worst, .. } if !worst.persists => Delay::TREND,
+            Self::Overloaded(_) => read(NODE_OVERLOADED, Impairs, Delay::TREND),
+            Self::Unstable { worst, .. } if !worst.persists => {
+                hint(SERVICES_UNSTABLE, Delay::TREND)
+            }
+            Self::Unstable { .. } => read(SERVICES_UNSTABLE, Impairs, Delay::CONFIRM),
             // A reboot changes Ceph's state several times in a row, and each node polls it once a minute.
-            Self::Disagreement { .. } => Delay::timer(RETURNS_MS),
-            _ => Delay::CONFIRM,
+            Self::Disagreement { .. } => hint(NODES_DISAGREE, Delay::timer(RETURNS_MS)),
+        }
+    }
+
+    pub(super) fn extent(&self) -> Vec<u32> {
+        match self {
+            Self::Fails { first, .. } => vec![first.kind as u32],
+            // An acceptance covers the past, and ends with the next mishap.
+            Self::Unreliable(entries) => Vec::from_iter(
+                entries
+                    .last()
+                    .and_then(|last| u32::try_from(last.at.as_second() / 60).ok()),
+            ),
+            Self::Unsynchronised(_)
+            | Self::Skewed { .. }
+            | Self::CollectorSkewed { .. }
+            | Self::Expires(_)
+            | Self::Drifted(_)
+            | Self::Overloaded(_)
+            | Self::Unstable { .. }
+            | Self::Disagreement { .. } => Vec::new(),
         }
     }
 }

@@ -3,15 +3,15 @@
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
-use super::Effect;
-use crate::cluster::RememberedValue;
+use super::{Effect::*, Profile, Seen::*, count};
 use crate::element::Element;
-use crate::rule::RuleId;
 use crate::topology::PortFailure;
 use crate::world::delay::Delay;
 
 /// The time that everything on top of a card needs to recover after its reset.
 const RETURNS_MS: i64 = 60_000;
+/// The churn timer of IEEE 802.1AX (trial `rack-cables-swapped`).
+const CHURN_MS: u64 = 60_000;
 
 crate::rules! {
     BOND_DOWN: "bond-down", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
@@ -153,67 +153,74 @@ pub enum LacpWait {
 }
 
 impl LinkFault {
-    pub(super) fn rule(&self, at: &Element) -> Option<RuleId> {
-        Some(match self {
-            Self::NoLink { outage, .. } => match &outage.as_ref()?.other_end {
+    pub(super) fn profile(&self, at: &Element) -> Profile {
+        let port = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
+        // The port has its link, and the switch does not let the bond use it.
+        let refused = |rule, effect, delay| Profile::new(rule, Symptom, effect, delay);
+        let cut = Cuts(PortFailure::NoCarrier);
+
+        match self {
+            Self::NoLink { outage: None, .. } => Profile::new(None, Outage, cut, Delay::CONFIRM),
+            Self::NoLink {
+                outage: Some(it), ..
+            } => {
                 // The first end of a cable stands for both.
-                Some(other_end) if other_end < at => return None,
-                _ => PORT_DOWN,
+                let is_first = it.other_end.as_ref().is_none_or(|other| at <= other);
+                Profile::new(is_first.then_some(PORT_DOWN), Outage, cut, it.delay)
+            }
+            Self::LacksPorts(count) => {
+                let delay = match count.refused.is_empty() {
+                    true => Delay::CONFIRM,
+                    false => Delay::SPREAD,
+                };
+                match count.is_enough() {
+                    true => Profile::new(BOND_DEGRADED, Outage, Impairs, delay),
+                    false => Profile::new(BOND_DOWN, Outage, cut, delay),
+                }
+            }
+            // This is no plain outage: the port keeps its link, so its bond can use it again at any time.
+            Self::Hung(hang) => match hang.reset_ago_ms {
+                None => port(LINK_HUNG, Cuts(PortFailure::NoTraffic)),
+                Some(..RETURNS_MS) => port(LINK_HUNG, Interrupts),
+                Some(_) => port(LINK_HUNG, Drops),
             },
-            Self::LacksPorts(count) if count.is_enough() => BOND_DEGRADED,
-            Self::LacksPorts(_) => BOND_DOWN,
-            Self::Hung(_) => LINK_HUNG,
-            Self::Flaps { ports, .. } if ports.is_empty() => LINK_FLAPPING,
-            Self::Flaps { .. } | Self::FailsOver(_) => BOND_FLAPPING,
-            Self::HalfDuplex | Self::Errors(_) | Self::Overflows { .. } => LINK_ERRORS,
-            Self::Slow { .. } => LINK_SLOW,
-            Self::Unmonitored => BOND_NO_MONITORING,
-            Self::PortUnanswered(_) | Self::BondUnanswered { .. } => BOND_NO_LACP_PARTNER,
-            Self::LacpSplit { .. } | Self::Churned { .. } => BOND_LACP_MISMATCH,
-        })
+            Self::Flaps { ports, .. } if ports.is_empty() => port(LINK_FLAPPING, Interrupts),
+            Self::Flaps { .. } => port(BOND_FLAPPING, Interrupts),
+            Self::FailsOver(_) => port(BOND_FLAPPING, Impairs),
+            Self::Errors(errors) if errors.are_rare => port(LINK_ERRORS, Harmless),
+            Self::HalfDuplex | Self::Errors(_) | Self::Overflows { .. } => port(LINK_ERRORS, Drops),
+            Self::Slow { .. } => port(LINK_SLOW, Impairs),
+            Self::Unmonitored => Profile::new(BOND_NO_MONITORING, Hint, Latent, Delay::CONFIRM),
+            Self::PortUnanswered(wait) => refused(BOND_NO_LACP_PARTNER, Breaks, wait.delay()),
+            Self::BondUnanswered { wait, .. } => {
+                refused(BOND_NO_LACP_PARTNER, Impairs, wait.delay())
+            }
+            Self::LacpSplit { .. } => refused(BOND_LACP_MISMATCH, Impairs, Delay::CONFIRM),
+            Self::Churned { .. } => Profile {
+                waited_ms: CHURN_MS,
+                ..refused(BOND_LACP_MISMATCH, Breaks, Delay::CONFIRM)
+            },
+        }
     }
 
-    pub(super) fn effect(&self) -> Effect {
+    pub(super) fn extent(&self) -> Vec<u32> {
         match self {
-            Self::Errors(errors) if errors.are_rare => Effect::Harmless,
-            Self::Unmonitored => Effect::Latent,
-            Self::Flaps { .. } => Effect::Interrupts,
-            Self::Hung(hang) => match hang.reset_ago_ms {
-                None => Effect::Cuts(PortFailure::NoTraffic),
-                Some(..RETURNS_MS) => Effect::Interrupts,
-                Some(_) => Effect::Impairs,
-            },
-            Self::LacksPorts(count) if count.is_enough() => Effect::Impairs,
-            Self::PortUnanswered(_) | Self::Churned { .. } => Effect::Breaks,
-            Self::NoLink { .. } | Self::LacksPorts(_) => Effect::Cuts(PortFailure::NoCarrier),
-            Self::HalfDuplex
+            Self::Slow { mbps, .. } => vec![*mbps],
+            Self::LacksPorts(ports) if ports.refused.is_empty() => count(ports.working),
+            Self::LacpSplit { partners, .. } => count(partners.len()),
+            Self::NoLink { .. }
+            | Self::Hung(_)
+            | Self::Flaps { .. }
+            | Self::HalfDuplex
             | Self::Errors(_)
             | Self::Overflows { .. }
-            | Self::Slow { .. }
+            | Self::LacksPorts(_)
             | Self::FailsOver(_)
+            | Self::Unmonitored
+            | Self::PortUnanswered(_)
             | Self::BondUnanswered { .. }
-            | Self::LacpSplit { .. } => Effect::Impairs,
+            | Self::Churned { .. } => Vec::new(),
         }
-    }
-
-    /// Whether the port stays in use with this fault, and loses frames.
-    pub(crate) fn loses_frames(&self) -> bool {
-        match self {
-            Self::Errors(errors) => !errors.are_rare,
-            Self::Hung(_) | Self::Flaps { .. } | Self::HalfDuplex | Self::Overflows { .. } => true,
-            _ => false,
-        }
-    }
-
-    /// Whether the port has its link, and the switch does not let the bond use it.
-    pub(super) fn is_refused_by_switch(&self) -> bool {
-        matches!(
-            self,
-            Self::PortUnanswered(_)
-                | Self::BondUnanswered { .. }
-                | Self::LacpSplit { .. }
-                | Self::Churned { .. }
-        )
     }
 
     /// Returns the ports at which a fault of a bond shows.
@@ -228,52 +235,16 @@ impl LinkFault {
             Self::Flaps { ports, .. }
             | Self::BondUnanswered { ports, .. }
             | Self::LacpSplit { idle: ports, .. } => ports.iter().collect(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns what a collector must remember to find the fault again after its restart.
-    pub(super) fn remembered_value(&self, interface: &IfaceName) -> Option<RememberedValue> {
-        match *self {
-            Self::Slow {
-                usual_mbps,
-                than: Than::Before,
-                ..
-            } => Some(RememberedValue::Speed {
-                port: interface.clone(),
-                best_mbps: usual_mbps,
-            }),
-            Self::LacksPorts(PortCount { all: most, .. }) => Some(RememberedValue::Ports {
-                bond: interface.clone(),
-                most,
-            }),
-            _ => None,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::PortUnanswered(wait) | Self::BondUnanswered { wait, .. } => match wait {
-                LacpWait::Over => Delay::SPREAD,
-                _ => Delay::CONFIRM.after_timer(wait.ms()),
-            },
-            Self::NoLink {
-                outage: Some(outage),
-                ..
-            } => outage.delay,
-            Self::LacksPorts(count) if !count.refused.is_empty() => Delay::SPREAD,
-            _ => Delay::CONFIRM,
-        }
-    }
-
-    /// Returns for how long the kernel has watched the fault before it names it.
-    pub(crate) fn waited_ms(&self) -> u64 {
-        /// The churn timer of IEEE 802.1AX (trial `rack-cables-swapped`).
-        const CHURN_MS: u64 = 60_000;
-
-        match self {
-            Self::Churned { .. } => CHURN_MS,
-            _ => 0,
+            Self::NoLink { .. }
+            | Self::Hung(_)
+            | Self::HalfDuplex
+            | Self::Errors(_)
+            | Self::Overflows { .. }
+            | Self::Slow { .. }
+            | Self::FailsOver(_)
+            | Self::Unmonitored
+            | Self::PortUnanswered(_)
+            | Self::Churned { .. } => Vec::new(),
         }
     }
 
@@ -288,6 +259,13 @@ impl LinkFault {
 }
 
 impl LacpWait {
+    fn delay(self) -> Delay {
+        match self {
+            Self::Over => Delay::SPREAD,
+            Self::OneFrame | Self::ThreeFrames => Delay::CONFIRM.after_timer(self.ms()),
+        }
+    }
+
     /// At its slow rate, LACP sends a frame every 30 s.
     pub const fn ms(self) -> u64 {
         match self {

@@ -4,6 +4,9 @@
 //! to their own element. [`crate::state`] derives the severity and all other consequences, and
 //! [`crate::words`] describes them.
 
+// A new kind of fault must not get the answers of others unnoticed.
+#![warn(clippy::wildcard_enum_match_arm)]
+
 mod boot;
 mod card;
 mod ceph;
@@ -23,17 +26,16 @@ mod step;
 mod storage;
 mod watchdog;
 
-use std::collections::BTreeSet;
-
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 use crate::cluster::RememberedValue;
 use crate::element::Element;
-use crate::element::vlan_set::VlanSet;
 use crate::rule::RuleId;
 use crate::topology::PortFailure;
 use crate::world::delay::Delay;
+use Effect::{Breaks, Latent};
+use Seen::{Cause, Symptom};
 
 pub use boot::*;
 pub use card::*;
@@ -131,6 +133,8 @@ pub(crate) enum Effect {
     /// Nothing yet, but it would spoil a failover or other work.
     Latent,
     Impairs,
+    /// The element stays in use, and loses some of its traffic.
+    Drops,
     /// The interface passes traffic now, but has lately been cut.
     Interrupts,
     /// The element does not do its job. For a port, its bond has taken it out of use.
@@ -139,61 +143,55 @@ pub(crate) enum Effect {
     Cuts(PortFailure),
 }
 
-impl Kind {
-    pub(crate) fn effect(&self) -> Effect {
+impl Effect {
+    /// Whether an interface stays in use with this effect, and loses frames.
+    pub(crate) fn loses_frames(self) -> bool {
         match self {
-            Self::Link(fault) => fault.effect(),
-            Self::Setting(fault) => fault.effect(),
-            Self::Network(fault) => fault.effect(),
-            Self::Ceph(fault) => fault.effect(),
-            Self::Ha(fault) => fault.effect(),
-            Self::Presence(fault) => fault.effect(),
-            Self::Host(fault) => fault.effect(),
-            Self::Own(fault) => fault.effect(),
-            Self::Card(fault) => fault.effect(),
-
-            Self::Path(fault) if !fault.is_needed => Effect::Harmless,
-            Self::Loop(fault) if !fault.does_harm() => Effect::Harmless,
-            // A failed probe shows that a place loses something, not that all of it is broken. The
-            // needs that it breaks have their own evidence.
-            Self::Path(_) | Self::Knet(_) | Self::Loop(_) => Effect::Impairs,
-            Self::Qdevice(fault) if fault.votes_for_others => Effect::Impairs,
-            Self::Qdevice(_) | Self::Quorum(_) | Self::Watchdog(_) => Effect::Breaks,
-            Self::Storage(_) | Self::Unexplained => Effect::Breaks,
-            Self::Boot(_) | Self::Rejoin(_) | Self::Replication(_) => Effect::Latent,
-            // The node works, and a stopped guest has its state already.
-            Self::Start(_) => Effect::Latent,
+            Self::Drops | Self::Interrupts => true,
+            Self::Cuts(failure) => failure == PortFailure::NoTraffic,
+            Self::Harmless | Self::Minor | Self::Latent | Self::Impairs | Self::Breaks => false,
         }
     }
+}
 
-    /// Whether the nodes only see that a path fails, and not why.
-    pub(crate) fn is_symptom(&self) -> bool {
-        match self {
-            // A node reads a detour, and the traffic that fills a port.
-            Self::Path(fault) => {
-                !matches!(fault.trouble, Trouble::Detour(_)) && !fault.is_congested
-            }
-            Self::Link(fault) => fault.is_refused_by_switch(),
-            Self::Knet(_) | Self::Storage(_) | Self::Qdevice(_) | Self::Unexplained => true,
-            Self::Presence(PresenceFault::Left(absence)) => {
-                absence.corosync != Some(CorosyncState::Ended)
-            }
-            Self::Quorum(QuorumFault::Lost(loss)) => loss.stopped.is_empty(),
-            Self::Setting(_)
-            | Self::Network(_)
-            | Self::Card(_)
-            | Self::Loop(_)
-            | Self::Ceph(_)
-            | Self::Ha(_)
-            | Self::Presence(_)
-            | Self::Quorum(_)
-            | Self::Watchdog(_)
-            | Self::Host(_)
-            | Self::Boot(_)
-            | Self::Start(_)
-            | Self::Rejoin(_)
-            | Self::Replication(_)
-            | Self::Own(_) => false,
+/// What the nodes see of a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Seen {
+    /// They read what is wrong.
+    Cause,
+    /// Its part is plainly out of service. What still works without it has only less redundancy.
+    Outage,
+    /// They read what has changed, so no other change of a setting is suspect.
+    Change,
+    /// They only see that a path fails, and not why.
+    Symptom,
+    /// A symptom that a healthy cluster also shows for a while. It says nothing before its delay is over.
+    Spike,
+    /// A plan, a weak point, or a state that ordinary work passes through. Its node still counts as healthy.
+    Hint,
+}
+
+/// The decisions that each kind of fault states beside its definition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Profile {
+    /// The name under which it is reported. `None` if it only shows as a state.
+    pub(crate) rule: Option<RuleId>,
+    pub(crate) seen: Seen,
+    pub(crate) effect: Effect,
+    /// How long it must last before it counts.
+    pub(crate) delay: Delay,
+    /// For how long the watched software has already waited when it names the fault.
+    pub(crate) waited_ms: u64,
+}
+
+impl Profile {
+    fn new(rule: impl Into<Option<RuleId>>, seen: Seen, effect: Effect, delay: Delay) -> Self {
+        Self {
+            rule: rule.into(),
+            seen,
+            effect,
+            delay,
+            waited_ms: 0,
         }
     }
 }
@@ -225,8 +223,7 @@ impl Fault {
         kind: LinkFault,
         seen_in: Family,
     ) -> Self {
-        let value = kind.remembered_value(interface);
-        Self::on_iface(node, interface, Kind::Link(kind), seen_in).recalling(node, value)
+        Self::on_iface(node, interface, Kind::Link(kind), seen_in)
     }
 
     #[must_use]
@@ -247,122 +244,65 @@ impl Fault {
         self
     }
 
-    /// Returns the name under which it is reported. `None` if it only shows as a state.
-    pub(crate) fn rule(&self) -> Option<RuleId> {
-        Some(match &self.kind {
-            Kind::Link(fault) => fault.rule(&self.at)?,
-            Kind::Setting(fault) => fault.rule()?,
-            Kind::Network(fault) => fault.rule(),
-            Kind::Path(fault) => fault.rule(),
-            Kind::Card(fault) => fault.rule(),
-            Kind::Knet(fault) => fault.rule(),
-            Kind::Loop(_) => BRIDGE_LOOP,
-            Kind::Storage(_) => STORAGE_INACTIVE,
-            Kind::Ceph(fault) => fault.rule(),
-            Kind::Ha(fault) => fault.rule()?,
-            Kind::Qdevice(_) => QDEVICE_NOT_VOTING,
-            Kind::Presence(fault) => fault.rule()?,
-            Kind::Quorum(fault) => fault.rule(),
-            Kind::Watchdog(fault) => fault.rule()?,
-            Kind::Host(fault) => fault.rule(),
-            Kind::Boot(fault) => fault.rule(),
-            Kind::Start(_) => GUEST_NOT_STARTED,
-            Kind::Rejoin(fault) => fault.rule(),
-            Kind::Replication(_) => REPLICATION_FAILING,
-            Kind::Own(fault) => fault.rule(),
-            Kind::Unexplained => NEED_UNEXPLAINED,
-        })
+    pub(crate) fn profile(&self) -> Profile {
+        match &self.kind {
+            Kind::Link(fault) => fault.profile(&self.at),
+            Kind::Setting(fault) => fault.profile(),
+            Kind::Network(fault) => fault.profile(),
+            Kind::Path(fault) => fault.profile(),
+            Kind::Card(fault) => fault.profile(),
+            Kind::Knet(fault) => fault.profile(),
+            Kind::Loop(fault) => fault.profile(),
+            Kind::Storage(fault) => fault.profile(),
+            Kind::Ceph(fault) => fault.profile(),
+            Kind::Ha(fault) => fault.profile(),
+            Kind::Qdevice(fault) => fault.profile(),
+            Kind::Presence(fault) => fault.profile(),
+            Kind::Quorum(fault) => fault.profile(),
+            Kind::Watchdog(fault) => fault.profile(),
+            Kind::Host(fault) => fault.profile(),
+            Kind::Boot(fault) => fault.profile(),
+            Kind::Rejoin(fault) => fault.profile(),
+            Kind::Replication(fault) => fault.profile(),
+            Kind::Own(fault) => fault.profile(),
+            // The node works, and a stopped guest has its state already. The other guests of the boot
+            // are still being started.
+            Kind::Start(_) => Profile::new(GUEST_NOT_STARTED, Cause, Latent, Delay::LASTING),
+            // The fault that explains it can need some time to show.
+            Kind::Unexplained => Profile::new(NEED_UNEXPLAINED, Symptom, Breaks, Delay::LASTING),
+        }
     }
 
     /// Returns the numbers that tell two faults of one element apart. An accepted fault warns again
     /// when they change.
     pub(crate) fn extent(&self) -> Vec<u32> {
-        let count = |count: usize| Vec::from_iter(u32::try_from(count));
         match &self.kind {
+            Kind::Link(fault) => fault.extent(),
+            Kind::Network(fault) => fault.extent(),
+            Kind::Path(fault) => fault.extent(),
             Kind::Card(fault) => count(fault.cards.len()),
-            Kind::Link(LinkFault::Slow { mbps, .. }) => vec![*mbps],
-            Kind::Link(LinkFault::LacksPorts(ports)) if ports.refused.is_empty() => {
-                count(ports.working)
-            }
-            Kind::Link(LinkFault::LacpSplit { partners, .. }) => count(partners.len()),
-            Kind::Host(HostFault::Fails { first, .. }) => vec![first.kind as u32],
-            // An acceptance covers the past, and ends with the next mishap.
-            Kind::Host(HostFault::Unreliable(entries)) => Vec::from_iter(
-                entries
-                    .last()
-                    .and_then(|last| u32::try_from(last.at.as_second() / 60).ok()),
-            ),
-            Kind::Boot(BootFault::Mounts { mount_points, .. }) => count(mount_points.len()),
-            Kind::Boot(BootFault::Changed(all)) => all.iter().map(BootChange::id).collect(),
-            Kind::Boot(BootFault::Setup { problems, .. }) => {
-                problems.iter().map(|it| it.id).collect()
-            }
-            Kind::Network(NetworkFault::Switch(switch)) => count(switch.ports.len()),
-            Kind::Network(NetworkFault::Vlans(vlans)) => {
-                VlanSet::from_iter(vlans.lacked.iter().map(|(_, vlan)| *vlan))
-                    .bounds()
-                    .collect()
-            }
-            Kind::Network(NetworkFault::Mtu(mismatches)) => {
-                let mut sizes = Vec::from_iter(mismatches.iter().flat_map(MtuMismatch::sizes));
-                let mut known = BTreeSet::new();
-                sizes.retain(|bytes| known.insert(*bytes));
-                sizes
-            }
-            Kind::Path(fault) => {
-                let vlans = VlanSet::from_iter(fault.place.ends.keys().filter_map(|end| end.vlan));
-                let mut values = Vec::from_iter(vlans.bounds());
-                if let Trouble::Narrow(bytes) = fault.trouble {
-                    values.push(bytes);
-                }
-                values
-            }
-            Kind::Knet(KnetFault {
-                trouble: KnetTrouble::Narrow { passes, allowed },
-                ..
-            }) => vec![*passes, *allowed],
-            _ => Vec::new(),
+            Kind::Knet(fault) => fault.extent(),
+            Kind::Host(fault) => fault.extent(),
+            Kind::Boot(fault) => fault.extent(),
+            Kind::Setting(_)
+            | Kind::Loop(_)
+            | Kind::Storage(_)
+            | Kind::Ceph(_)
+            | Kind::Ha(_)
+            | Kind::Qdevice(_)
+            | Kind::Presence(_)
+            | Kind::Quorum(_)
+            | Kind::Watchdog(_)
+            | Kind::Start(_)
+            | Kind::Rejoin(_)
+            | Kind::Replication(_)
+            | Kind::Own(_)
+            | Kind::Unexplained => Vec::new(),
         }
     }
+}
 
-    /// Whether a healthy cluster shows it for a while, so that it says nothing before its delay is over.
-    pub fn can_be_spike(&self) -> bool {
-        match &self.kind {
-            Kind::Knet(fault) => matches!(
-                fault.trouble,
-                KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. }
-            ),
-            _ => false,
-        }
-    }
-
-    /// Returns how long the fault must last before it counts.
-    pub fn delay(&self) -> Delay {
-        match &self.kind {
-            Kind::Setting(fault) => fault.delay(),
-            Kind::Network(fault) => fault.delay(),
-            Kind::Path(fault) => fault.delay(),
-            Kind::Card(fault) => fault.delay(),
-            Kind::Knet(fault) => fault.delay,
-            Kind::Loop(fault) => fault.delay(),
-            Kind::Storage(fault) => fault.delay(),
-            Kind::Ceph(fault) => fault.delay(),
-            Kind::Ha(fault) => fault.delay(),
-            Kind::Qdevice(fault) => fault.delay(),
-            Kind::Presence(fault) => fault.delay(),
-            Kind::Quorum(fault) => fault.delay(),
-            Kind::Watchdog(fault) => fault.delay(),
-            Kind::Host(fault) => fault.delay(),
-            Kind::Boot(fault) => fault.delay(),
-            // The other guests of the boot are still being started.
-            Kind::Start(_) => Delay::LASTING,
-            // A changed file has to reach all nodes, and corosync has to reload it.
-            Kind::Rejoin(_) => Delay::SPREAD,
-            Kind::Replication(fault) => fault.delay(),
-            Kind::Own(fault) => fault.delay(),
-            // The fault that explains it can need some time to show.
-            Kind::Unexplained => Delay::LASTING,
-            Kind::Link(fault) => fault.delay(),
-        }
-    }
+/// Returns the extent of a fault that grows with a number of things.
+fn count(things: usize) -> Vec<u32> {
+    Vec::from_iter(u32::try_from(things))
 }

@@ -8,11 +8,11 @@ use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 use facts::network::bond::BondMode;
 use facts::system::agent::WorkingCard;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*, count};
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
+use crate::element::vlan_set::VlanSet;
 use crate::topology::PortId;
 use crate::world::PortSignal;
 use crate::world::delay::Delay;
@@ -61,38 +61,46 @@ pub enum NetworkFault {
 }
 
 impl NetworkFault {
-    pub(super) fn rule(&self) -> RuleId {
+    pub(super) fn profile(&self) -> Profile {
+        let impairs = |rule, seen, delay| Profile::new(rule, seen, Impairs, delay);
         match self {
-            Self::Switch(_) => SWITCH_DOWN,
-            Self::Vlans(_) => VLAN_MISSING,
-            Self::Mtu(_) => MTU_MISMATCH,
-            Self::SharedIp { .. } | Self::SharedMac(_) => ADDRESS_DUPLICATE,
-            Self::CardsChanged { .. } => PORT_CHANGED,
-            Self::LeftLacp { .. } => BOND_LEFT_LACP,
-        }
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self {
-            Self::Switch(switch) => match switch.symptom {
-                SwitchSymptom::Flaps | SwitchSymptom::SomeLinksLost { .. } => Effect::Impairs,
-                _ => Effect::Breaks,
-            },
-            _ => Effect::Impairs,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::Switch(switch) if switch.awaits_reports => Delay::timer(CONNECT_MS),
-            Self::Switch(switch) if switch.symptom == SwitchSymptom::AllLinksLost => Delay::AT_ONCE,
+            Self::Switch(switch) => switch.profile(),
             // Interfaces come and go for a moment while guests start and `ifreload` runs.
-            Self::Vlans(vlans) if vlans.evidence.is_certain() => Delay::SPREAD,
-            Self::Mtu(all) if matches!(all.first(), Some(MtuMismatch::Guest { .. })) => {
-                Delay::SPREAD
+            Self::Vlans(vlans) if vlans.evidence.is_certain() => {
+                impairs(VLAN_MISSING, Cause, Delay::SPREAD)
             }
-            Self::LeftLacp { .. } => Delay::CONFIRM.after_timer(PINGS_MS),
-            _ => Delay::CONFIRM,
+            Self::Mtu(all) if matches!(all.first(), Some(MtuMismatch::Guest { .. })) => {
+                impairs(MTU_MISMATCH, Cause, Delay::SPREAD)
+            }
+            Self::Vlans(_) => impairs(VLAN_MISSING, Cause, Delay::CONFIRM),
+            Self::Mtu(_) => impairs(MTU_MISMATCH, Cause, Delay::CONFIRM),
+            Self::SharedIp { .. } | Self::SharedMac(_) => {
+                impairs(ADDRESS_DUPLICATE, Cause, Delay::CONFIRM)
+            }
+            // A card that is gone has also lost its settings.
+            Self::CardsChanged { .. } => impairs(PORT_CHANGED, Change, Delay::CONFIRM),
+            Self::LeftLacp { .. } => {
+                impairs(BOND_LEFT_LACP, Cause, Delay::CONFIRM.after_timer(PINGS_MS))
+            }
+        }
+    }
+
+    pub(super) fn extent(&self) -> Vec<u32> {
+        match self {
+            Self::Switch(switch) => count(switch.ports.len()),
+            Self::Vlans(vlans) => VlanSet::from_iter(vlans.lacked.iter().map(|(_, vlan)| *vlan))
+                .bounds()
+                .collect(),
+            Self::Mtu(mismatches) => {
+                let mut sizes = Vec::from_iter(mismatches.iter().flat_map(MtuMismatch::sizes));
+                let mut known = BTreeSet::new();
+                sizes.retain(|bytes| known.insert(*bytes));
+                sizes
+            }
+            Self::SharedIp { .. }
+            | Self::SharedMac(_)
+            | Self::CardsChanged { .. }
+            | Self::LeftLacp { .. } => Vec::new(),
         }
     }
 }
@@ -106,6 +114,26 @@ pub struct SwitchFault {
     pub has_no_quorum: bool,
     /// Whether a node that may still have a link has not reported to this collector yet.
     pub awaits_reports: bool,
+}
+
+impl SwitchFault {
+    fn profile(&self) -> Profile {
+        let (seen, effect, mut delay) = match self.symptom {
+            SwitchSymptom::AllLinksLost => (Outage, Breaks, Delay::AT_ONCE),
+            SwitchSymptom::MostLinksLost | SwitchSymptom::Unidentified => {
+                (Outage, Breaks, Delay::CONFIRM)
+            }
+            SwitchSymptom::SomeLinksLost { .. } => (Outage, Impairs, Delay::CONFIRM),
+            SwitchSymptom::LacpUnanswered | SwitchSymptom::NodesSilent => {
+                (Cause, Breaks, Delay::CONFIRM)
+            }
+            SwitchSymptom::Flaps => (Cause, Impairs, Delay::CONFIRM),
+        };
+        if self.awaits_reports {
+            delay = Delay::timer(CONNECT_MS);
+        }
+        Profile::new(SWITCH_DOWN, seen, effect, delay)
+    }
 }
 
 /// The ways in which a switch fails. `of` is the number of all ports that nodes have there.
@@ -169,7 +197,10 @@ pub enum VlanEvidence {
 
 impl VlanEvidence {
     pub fn is_certain(&self) -> bool {
-        matches!(self, Self::NotOnBridge { .. } | Self::Taken { .. })
+        match self {
+            Self::NotOnBridge { .. } | Self::Taken { .. } => true,
+            Self::NotAnnounced { .. } => false,
+        }
     }
 
     /// Returns a sort key that puts the strongest kind of evidence first.

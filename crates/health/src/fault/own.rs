@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::cluster::{AgentRecord, FailingReceiver};
-use crate::rule::RuleId;
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -57,32 +56,25 @@ pub enum OwnFault {
 }
 
 impl OwnFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self {
-            Self::KeyCopied => KEY_COPIED,
-            Self::Agent(_) | Self::Departed => AGENT_PROBLEM,
-            Self::StoreFails { .. } => COLLECTOR_STORE,
-            Self::SetBack => COLLECTOR_SET_BACK,
-            Self::MemberDown => COLLECTOR_MEMBER,
-            Self::ReloadFailed | Self::SettingsIgnored | Self::RouteUnmatched(_) => {
-                COLLECTOR_CONFIG
+    pub(super) fn profile(&self) -> Profile {
+        let (rule, effect, delay) = match self {
+            Self::KeyCopied => (KEY_COPIED, Impairs, Delay::AT_ONCE),
+            Self::Agent(_) | Self::Departed => (AGENT_PROBLEM, Minor, Delay::CONFIRM),
+            // A backup or a snapshot can stall the store's disk for 20 s.
+            Self::StoreFails { .. } => (COLLECTOR_STORE, Breaks, Delay::LASTING),
+            Self::SetBack => (COLLECTOR_SET_BACK, Breaks, Delay::AT_ONCE),
+            Self::MemberDown => (COLLECTOR_MEMBER, Breaks, Delay::timer(REBOOT_MS)),
+            Self::ReloadFailed | Self::SettingsIgnored => {
+                (COLLECTOR_CONFIG, Breaks, Delay::CONFIRM)
             }
-            Self::Receiver(_) => COLLECTOR_RECEIVER,
-            Self::Outdated(_) | Self::MemberOutdated | Self::Renewals(_) => COLLECTOR_UPKEEP,
-            Self::Panicked { .. } => COLLECTOR_BUG,
-        }
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self {
-            Self::Agent(_)
-            | Self::Departed
-            | Self::Outdated(_)
-            | Self::MemberOutdated
-            | Self::Renewals(_) => Effect::Minor,
-            Self::KeyCopied => Effect::Impairs,
-            _ => Effect::Breaks,
-        }
+            Self::RouteUnmatched(_) => (COLLECTOR_CONFIG, Breaks, Delay::LASTING),
+            Self::Receiver(_) => (COLLECTOR_RECEIVER, Breaks, Delay::CONFIRM),
+            Self::Outdated(_) | Self::MemberOutdated | Self::Renewals(_) => {
+                (COLLECTOR_UPKEEP, Minor, Delay::CONFIRM)
+            }
+            Self::Panicked { .. } => (COLLECTOR_BUG, Breaks, Delay::CONFIRM),
+        };
+        Profile::new(rule, Cause, effect, delay)
     }
 
     /// Whether a critical alert can be lost or forged.
@@ -90,18 +82,16 @@ impl OwnFault {
         match self {
             Self::KeyCopied | Self::StoreFails { .. } | Self::Panicked { .. } => true,
             Self::Receiver(failure) => failure.blocks_critical_alert,
-            _ => false,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::KeyCopied | Self::SetBack => Delay::AT_ONCE,
-            // A backup or a snapshot can stall the store's disk for 20 s.
-            Self::StoreFails { .. } => Delay::LASTING,
-            Self::MemberDown => Delay::timer(REBOOT_MS),
-            Self::RouteUnmatched(_) => Delay::LASTING,
-            _ => Delay::CONFIRM,
+            Self::Agent(_)
+            | Self::Departed
+            | Self::SetBack
+            | Self::MemberDown
+            | Self::MemberOutdated
+            | Self::ReloadFailed
+            | Self::SettingsIgnored
+            | Self::RouteUnmatched(_)
+            | Self::Outdated(_)
+            | Self::Renewals(_) => false,
         }
     }
 }

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Family;
 
-use super::Rate;
-use super::{GUEST_CUT_OFF, MTU_MISMATCH, VLAN_MISSING};
+use super::{Effect::*, GUEST_CUT_OFF, MTU_MISMATCH, Profile, Rate, Seen::*, VLAN_MISSING};
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
+use crate::element::vlan_set::VlanSet;
 use crate::topology::locate::Figures;
 use crate::topology::tested::Detour;
 use crate::world::delay::Delay;
@@ -150,17 +149,6 @@ pub enum LoopSign {
 }
 
 impl PathFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self.trouble {
-            Trouble::LacksVlans => VLAN_MISSING,
-            Trouble::GuestsCutOff => GUEST_CUT_OFF,
-            Trouble::Narrow(_) => MTU_MISMATCH,
-            Trouble::Unreachable => PORT_UNREACHABLE,
-            Trouble::NoGateway(_) => GATEWAY_DOWN,
-            _ => PATH_TEST_FAILED,
-        }
-    }
-
     pub(crate) fn new(trouble: Trouble, place: Place) -> Self {
         Self {
             trouble,
@@ -173,8 +161,43 @@ impl PathFault {
         }
     }
 
-    pub(super) fn delay(&self) -> Delay {
-        let ports = self.place.ports().len();
+    pub(super) fn profile(&self) -> Profile {
+        let (rule, delay) = match self.trouble {
+            // The daemons find each other again after a restart.
+            Trouble::Unrouted => (PATH_TEST_FAILED, Delay::LASTING),
+            // The links of a node that has lost power go down one after the other.
+            Trouble::Unreachable => (PORT_UNREACHABLE, Delay::PINGS_NOTICE),
+            // The kernel tries again several times. One node's warning is sent later anyway.
+            Trouble::NoGateway(_) if self.place.ports().len() > 1 => (GATEWAY_DOWN, Delay::LASTING),
+            Trouble::NoGateway(_) => (GATEWAY_DOWN, Delay::CONFIRM),
+            // The nodes list what they hear at different times, and only all lists show the extent.
+            Trouble::GuestsCutOff => (GUEST_CUT_OFF, Delay::timer(NEXT_LISTING_MS)),
+            Trouble::LacksVlans => (VLAN_MISSING, self.delay_of_tests()),
+            Trouble::Narrow(_) => (MTU_MISMATCH, self.delay_of_tests()),
+            Trouble::Mute
+            | Trouble::LacksUntagged
+            | Trouble::Lossy
+            | Trouble::BlindBond
+            | Trouble::Detour(_)
+            | Trouble::Tunnels
+            | Trouble::ServerLost => (PATH_TEST_FAILED, self.delay_of_tests()),
+        };
+
+        // A node reads a detour, and the traffic that fills a port.
+        let seen = if let Trouble::Detour(_) = self.trouble {
+            Change
+        } else if self.is_congested {
+            Cause
+        } else {
+            Symptom
+        };
+        // A failed probe shows that a place loses something, not that all of it is broken. The
+        // needs that it breaks have their own evidence.
+        let effect = if self.is_needed { Drops } else { Harmless };
+        Profile::new(rule, seen, effect, delay)
+    }
+
+    fn delay_of_tests(&self) -> Delay {
         let is_located = self.place.is_at_ends
             || matches!(
                 self.place.extent,
@@ -183,22 +206,24 @@ impl PathFault {
                     ..
                 }
             );
-        match self.trouble {
-            // The daemons find each other again after a restart.
-            Trouble::Unrouted => Delay::LASTING,
-            // The links of a node that has lost power go down one after the other.
-            Trouble::Unreachable => Delay::PINGS_NOTICE,
-            // The kernel tries again several times. One node's warning is sent later anyway.
-            Trouble::NoGateway(_) if ports > 1 => Delay::LASTING,
-            Trouble::NoGateway(_) => Delay::CONFIRM,
-            // The nodes list what they hear at different times, and only all lists show the extent.
-            Trouble::GuestsCutOff => Delay::timer(NEXT_LISTING_MS),
+        if self.is_congested {
             // A transfer overflows queues until it ends.
-            _ if self.is_congested => Delay::TREND,
+            Delay::TREND
+        } else if !is_located && self.place.ports().len() <= 2 && !self.figures.is_heavy_loss() {
             // The next round of a third node often tells which of two ports it is.
-            _ if !is_located && ports <= 2 && !self.figures.is_heavy_loss() => Delay::LASTING,
-            _ => Delay::CONFIRM.after_timer(NEXT_ROUND_MS),
+            Delay::LASTING
+        } else {
+            Delay::CONFIRM.after_timer(NEXT_ROUND_MS)
         }
+    }
+
+    pub(super) fn extent(&self) -> Vec<u32> {
+        let vlans = VlanSet::from_iter(self.place.ends.keys().filter_map(|end| end.vlan));
+        let mut values = Vec::from_iter(vlans.bounds());
+        if let Trouble::Narrow(bytes) = self.trouble {
+            values.push(bytes);
+        }
+        values
     }
 }
 
@@ -225,21 +250,41 @@ impl Trouble {
 impl KnetTrouble {
     /// Whether corosync cannot use the connection at all.
     pub(crate) fn is_outage(&self) -> bool {
-        matches!(self, Self::Down { .. } | Self::OneWay(_))
+        match self {
+            Self::Down { .. } | Self::OneWay(_) => true,
+            Self::Flaps(_)
+            | Self::Slow { .. }
+            | Self::Lossy { .. }
+            | Self::Narrow { .. }
+            | Self::Retransmits(_) => false,
+        }
     }
 }
 
 impl KnetFault {
-    pub(super) fn rule(&self) -> RuleId {
+    pub(super) fn profile(&self) -> Profile {
+        let (rule, seen) = match self.trouble {
+            KnetTrouble::Down { .. } if self.is_whole_network => (KNET_NETWORK_DOWN, Symptom),
+            KnetTrouble::Down { .. } => (KNET_LINK_DOWN, Symptom),
+            KnetTrouble::OneWay(_) => (KNET_ONE_WAY_LINK, Symptom),
+            KnetTrouble::Flaps(_) => (KNET_LINK_FLAPPING, Symptom),
+            KnetTrouble::Slow { .. } => (KNET_LATENCY, Spike),
+            KnetTrouble::Lossy { .. } => (KNET_PACKET_LOSS, Symptom),
+            KnetTrouble::Narrow { .. } => (MTU_MISMATCH, Spike),
+            KnetTrouble::Retransmits(_) => (RETRANSMITS, Symptom),
+        };
+        Profile::new(rule, seen, Drops, self.delay)
+    }
+
+    pub(super) fn extent(&self) -> Vec<u32> {
         match self.trouble {
-            KnetTrouble::Down { .. } if self.is_whole_network => KNET_NETWORK_DOWN,
-            KnetTrouble::Down { .. } => KNET_LINK_DOWN,
-            KnetTrouble::OneWay(_) => KNET_ONE_WAY_LINK,
-            KnetTrouble::Flaps(_) => KNET_LINK_FLAPPING,
-            KnetTrouble::Slow { .. } => KNET_LATENCY,
-            KnetTrouble::Lossy { .. } => KNET_PACKET_LOSS,
-            KnetTrouble::Narrow { .. } => MTU_MISMATCH,
-            KnetTrouble::Retransmits(_) => RETRANSMITS,
+            KnetTrouble::Narrow { passes, allowed } => vec![passes, allowed],
+            KnetTrouble::Down { .. }
+            | KnetTrouble::OneWay(_)
+            | KnetTrouble::Flaps(_)
+            | KnetTrouble::Slow { .. }
+            | KnetTrouble::Lossy { .. }
+            | KnetTrouble::Retransmits(_) => Vec::new(),
         }
     }
 
@@ -248,10 +293,11 @@ impl KnetFault {
     /// Returns those nodes of one of its connections at which the fault can be.
     pub(crate) fn suspects_in<'p>(&self, pair: &'p NodePair) -> Vec<&'p NodeName> {
         let mut nodes = vec![&pair.one, &pair.other];
-        nodes.retain(|name| match &self.place.extent {
-            Extent::Node(node) => node == *name,
-            _ => !self.place.is_at_ends || self.place.ends.keys().any(|end| end.node == **name),
-        });
+        if let Extent::Node(node) = &self.place.extent {
+            nodes.retain(|name| node == *name);
+        } else if self.place.is_at_ends {
+            nodes.retain(|name| self.place.ends.keys().any(|end| end.node == **name));
+        }
         nodes
     }
 
@@ -265,14 +311,19 @@ impl LoopFault {
         self.has_loss || !self.cut_off.is_empty()
     }
 
-    pub(super) fn delay(&self) -> Delay {
-        match self.sign {
+    pub(super) fn profile(&self) -> Profile {
+        let (seen, delay) = match self.sign {
             // The other nodes may be about to report the same loop.
             LoopSign::OwnFrames(_) if self.ports.len() == 1 => {
-                Delay::timer(Self::JOURNAL_REPORTS_MS)
+                (Cause, Delay::timer(Self::JOURNAL_REPORTS_MS))
             }
-            _ => Delay::CONFIRM,
-        }
+            LoopSign::SecondUplink(_) => (Change, Delay::CONFIRM),
+            LoopSign::OwnFrames(_) | LoopSign::Flood { .. } | LoopSign::FromGuest { .. } => {
+                (Cause, Delay::CONFIRM)
+            }
+        };
+        let effect = if self.does_harm() { Drops } else { Harmless };
+        Profile::new(BRIDGE_LOOP, seen, effect, delay)
     }
 
     /// The longest time that an agent takes to report a journal line.

@@ -6,9 +6,8 @@ use facts::report::Facts as _;
 use facts::system::power::ShutdownKind;
 use jiff::Timestamp;
 
-use super::Effect;
+use super::{Effect::*, Profile, Seen::*};
 use crate::cluster::FreshNode;
-use crate::rule::RuleId;
 use crate::world::delay::Delay;
 use crate::world::membership::VoteMargin;
 
@@ -95,40 +94,38 @@ impl ExitReason {
 }
 
 impl PresenceFault {
-    pub(super) fn rule(&self) -> Option<RuleId> {
-        Some(match self {
-            Self::OutOfSight(_) => CLUSTER_OUT_OF_SIGHT,
-            Self::AgentSilent { .. } => NODE_SILENT,
-            // Corosync drops the node within seconds, unless this was only a restart.
-            Self::Leaving { .. } => return None,
-            Self::Left(_) => NODE_LEFT,
-            Self::ShutdownScheduled(_) | Self::ShuttingDown(_) => NODE_SHUTTING_DOWN,
-            Self::ShutdownHangs { .. } => NODE_SHUTDOWN_HANGS,
-        })
-    }
-
-    pub(super) fn effect(&self) -> Effect {
+    pub(super) fn profile(&self) -> Profile {
+        let read = |rule, effect, delay| Profile::new(rule, Cause, effect, delay);
         match self {
-            Self::ShutdownScheduled(_) | Self::ShuttingDown(_) => Effect::Harmless,
-            Self::Leaving { .. } | Self::Left(_) => Effect::Breaks,
-            _ => Effect::Impairs,
+            Self::OutOfSight(_) => read(CLUSTER_OUT_OF_SIGHT, Impairs, Delay::SPREAD),
+            Self::AgentSilent { .. } => read(NODE_SILENT, Impairs, Delay::CONFIRM),
+            // Corosync drops the node within seconds, unless this was only a restart.
+            Self::Leaving { .. } => Profile::new(None, Cause, Breaks, Delay::CONFIRM),
+            Self::Left(absence) if absence.corosync == Some(CorosyncState::Ended) => {
+                read(NODE_LEFT, Breaks, absence.delay())
+            }
+            Self::Left(absence) => Profile::new(NODE_LEFT, Symptom, Breaks, absence.delay()),
+            Self::ShutdownScheduled(_) => read(NODE_SHUTTING_DOWN, Harmless, Delay::CONFIRM),
+            // The shutdown is certain, and the node will soon stop reporting.
+            Self::ShuttingDown(_) => {
+                Profile::new(NODE_SHUTTING_DOWN, Hint, Harmless, Delay::AT_ONCE)
+            }
+            // The end of a long task can be reported before the progress that it made.
+            Self::ShutdownHangs { .. } => read(NODE_SHUTDOWN_HANGS, Impairs, Delay::LASTING),
         }
     }
+}
 
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::OutOfSight(_) => Delay::SPREAD,
+impl Absence {
+    fn delay(&self) -> Delay {
+        if self.has_restarted {
             // A new corosync is alone for some seconds (trial `routine-corosync-upgraded`).
-            Self::Left(absence) if absence.has_restarted => {
-                Delay::timer(super::COROSYNC_RESTARTS_MS)
-            }
+            Delay::timer(super::COROSYNC_RESTARTS_MS)
+        } else if self.is_disputed {
             // A single peer that has the node may only be the last to miss it, or the first to see it return.
-            Self::Left(absence) if absence.is_disputed => Delay::PINGS_NOTICE,
-            // The shutdown is certain, and the node will soon stop reporting.
-            Self::ShuttingDown(_) => Delay::AT_ONCE,
-            // The end of a long task can be reported before the progress that it made.
-            Self::ShutdownHangs { .. } => Delay::LASTING,
-            _ => Delay::CONFIRM,
+            Delay::PINGS_NOTICE
+        } else {
+            Delay::CONFIRM
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use facts::name::NodeName;
 
+use super::{Effect::*, Profile, Seen::*};
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -23,8 +24,13 @@ pub struct QdeviceFault {
 }
 
 impl QdeviceFault {
-    /// If the QDevice fails with its host, its loss is noticed before the node's.
-    pub(super) fn delay(&self) -> Delay {
-        Delay::SPREAD.after_timer(self.reforming_ms)
+    pub(super) fn profile(&self) -> Profile {
+        let effect = match self.votes_for_others {
+            true => Impairs,
+            false => Breaks,
+        };
+        // If the QDevice fails with its host, its loss is noticed before the node's.
+        let delay = Delay::SPREAD.after_timer(self.reforming_ms);
+        Profile::new(QDEVICE_NOT_VOTING, Symptom, effect, delay)
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use facts::name::NodeName;
 
-use super::ExitReason;
-use crate::rule::RuleId;
+use super::{Effect::*, ExitReason, Profile, Seen::*};
 use crate::world::delay::Delay;
 use crate::world::place::Place;
 
@@ -86,22 +85,21 @@ impl QuorumLoss {
 }
 
 impl QuorumFault {
-    pub(super) fn rule(&self) -> RuleId {
-        match self {
-            Self::Lost(_) => QUORUM_LOST,
-            Self::Split { .. } => TWO_QUORATE_PARTS,
-            Self::Lowered { .. } => EXPECTED_LOWERED,
-            Self::Stuck(_) => MEMBERSHIP_STUCK,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::Lost(loss) => loss.delay,
-            Self::Split { have_votes, .. } if !have_votes => Delay::LASTING,
+    pub(super) fn profile(&self) -> Profile {
+        let (rule, seen, delay) = match self {
+            Self::Lost(loss) if loss.stopped.is_empty() => (QUORUM_LOST, Symptom, loss.delay),
+            Self::Lost(loss) => (QUORUM_LOST, Cause, loss.delay),
+            Self::Split { have_votes, .. } if !have_votes => {
+                (TWO_QUORATE_PARTS, Cause, Delay::LASTING)
+            }
+            Self::Split { .. } => (TWO_QUORATE_PARTS, Cause, Delay::CONFIRM),
             // A node that is being added is in corosync.conf before corosync expects it.
-            Self::Lowered { is_forced, .. } if !is_forced => Delay::LASTING,
-            _ => Delay::CONFIRM,
-        }
+            Self::Lowered { is_forced, .. } if !is_forced => {
+                (EXPECTED_LOWERED, Cause, Delay::LASTING)
+            }
+            Self::Lowered { .. } => (EXPECTED_LOWERED, Cause, Delay::CONFIRM),
+            Self::Stuck(_) => (MEMBERSHIP_STUCK, Cause, Delay::CONFIRM),
+        };
+        Profile::new(rule, seen, Breaks, delay)
     }
 }

@@ -2,7 +2,8 @@
 
 use core::net::IpAddr;
 
-use crate::rule::RuleId;
+use super::{Effect::*, Profile, Seen::*};
+use crate::world::delay::Delay;
 use facts::corosync::conf::{ConfCopy, KeyState};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Family;
@@ -80,26 +81,38 @@ pub type Protocol = [String; 3];
 impl RejoinProblem {
     /// Whether the cause is usually in the cluster's file, so that all nodes have the problem.
     pub(crate) fn is_cluster_wide(&self) -> bool {
-        !matches!(
-            self,
+        match self {
+            Self::Rejected(..)
+            | Self::Quorum(_)
+            | Self::Provider(_)
+            | Self::NoProvider
+            | Self::NoClusterCopy
+            | Self::OldVersion { .. }
+            | Self::OtherProtocol { .. }
+            | Self::LacksMember(_)
+            | Self::Moved { .. }
+            | Self::OtherLinkSetting(..)
+            | Self::OtherSetting(..)
+            | Self::NoCommonLink => true,
             Self::Key(..)
-                | Self::NoQdeviceDatabase
-                | Self::NotListed(_)
-                | Self::Unresolved(_)
-                | Self::RingName(..)
-                | Self::ForeignAddress(..)
-                | Self::NoAddress(..)
-                | Self::MissedVersion { .. }
-        )
+            | Self::NoQdeviceDatabase
+            | Self::NotListed(_)
+            | Self::Unresolved(_)
+            | Self::RingName(..)
+            | Self::ForeignAddress(..)
+            | Self::NoAddress(..)
+            | Self::MissedVersion { .. } => false,
+        }
     }
 }
 
 impl RejoinFault {
-    pub(super) fn rule(&self) -> RuleId {
-        if self.is_certain {
-            WOULD_NOT_REJOIN
-        } else {
-            REJOIN_RISK
-        }
+    pub(super) fn profile(&self) -> Profile {
+        let rule = match self.is_certain {
+            true => WOULD_NOT_REJOIN,
+            false => REJOIN_RISK,
+        };
+        // A changed file has to reach all nodes, and corosync has to reload it.
+        Profile::new(rule, Cause, Latent, Delay::SPREAD)
     }
 }

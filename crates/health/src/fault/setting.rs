@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network::active_tests::Stop;
 
-use super::Effect;
-use super::VLAN_MISSING;
+use super::{Effect::*, Profile, Seen::*, VLAN_MISSING};
 use crate::element::purpose::Purpose;
-use crate::rule::RuleId;
 use crate::topology::Defect;
 use crate::topology::PortFailure;
 use crate::world::contradiction::Contradiction;
@@ -61,35 +59,22 @@ pub struct LackedPorts {
 }
 
 impl SettingFault {
-    pub(super) fn rule(&self) -> Option<RuleId> {
-        Some(match self {
+    pub(super) fn profile(&self) -> Profile {
+        let read = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
+        match self {
             // If a path needs the interface, that path has a defect.
-            Self::Missing(InterfaceKind::Other) => return None,
-            Self::Missing(InterfaceKind::Vlan) => VLAN_MISSING,
-            Self::Missing(InterfaceKind::Bridge) => BRIDGE_MISSING,
-            Self::LacksPorts(_) => BRIDGE_WITHOUT_PORT,
-            Self::Defect(_) => PATH_BROKEN,
-            Self::Diverted { .. } => ROUTE_DIVERTED,
-            Self::Contradicted(_) => SWITCH_CONTRADICTED,
-            Self::ShutByTest | Self::TestsStopped(_) => FRAME_TESTS_STOPPED,
-        })
-    }
-
-    pub(super) fn effect(&self) -> Effect {
-        match self {
-            Self::TestsStopped(_) => Effect::Harmless,
-            Self::LacksPorts(ports) if ports.has_uplink => Effect::Impairs,
-            Self::LacksPorts(_) => Effect::Cuts(PortFailure::NoCarrier),
-            Self::Missing(_) | Self::Defect(_) => Effect::Breaks,
-            Self::Diverted { .. } | Self::Contradicted(_) => Effect::Impairs,
-            Self::ShutByTest => Effect::Interrupts,
-        }
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self {
-            Self::Defect(_) => Delay::SPREAD,
-            _ => Delay::CONFIRM,
+            Self::Missing(InterfaceKind::Other) => {
+                Profile::new(None, Cause, Breaks, Delay::CONFIRM)
+            }
+            Self::Missing(InterfaceKind::Vlan) => read(VLAN_MISSING, Breaks),
+            Self::Missing(InterfaceKind::Bridge) => read(BRIDGE_MISSING, Breaks),
+            Self::LacksPorts(ports) if ports.has_uplink => read(BRIDGE_WITHOUT_PORT, Impairs),
+            Self::LacksPorts(_) => read(BRIDGE_WITHOUT_PORT, Cuts(PortFailure::NoCarrier)),
+            Self::Defect(_) => Profile::new(PATH_BROKEN, Cause, Breaks, Delay::SPREAD),
+            Self::Diverted { .. } => read(ROUTE_DIVERTED, Impairs),
+            Self::Contradicted(_) => read(SWITCH_CONTRADICTED, Impairs),
+            Self::ShutByTest => read(FRAME_TESTS_STOPPED, Interrupts),
+            Self::TestsStopped(_) => read(FRAME_TESTS_STOPPED, Harmless),
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::proxmox::storage::ReplicationJob;
 
+use super::{Effect::*, Profile, Seen::*};
 use crate::element::guest::Guest;
 use crate::world::delay::Delay;
 
@@ -36,12 +37,13 @@ pub struct StorageOutage {
 }
 
 impl StorageFault {
-    /// A newly enabled storage has to become active.
-    pub(super) fn delay(&self) -> Delay {
-        match self.outages.iter().any(|outage| outage.was_active) {
+    pub(super) fn profile(&self) -> Profile {
+        // A newly enabled storage has to become active.
+        let delay = match self.outages.iter().any(|outage| outage.was_active) {
             true => Delay::SPREAD,
             false => Delay::LASTING,
-        }
+        };
+        Profile::new(STORAGE_INACTIVE, Symptom, Breaks, delay)
     }
 }
 
@@ -64,11 +66,12 @@ impl ReplicationFault {
             .collect()
     }
 
-    /// After a long downtime, overdue jobs need a while to catch up.
-    pub(super) fn delay(&self) -> Delay {
-        match self.keeps_failing() {
+    pub(super) fn profile(&self) -> Profile {
+        // After a long downtime, overdue jobs need a while to catch up.
+        let delay = match self.keeps_failing() {
             true => Delay::CONFIRM,
             false => Delay::TREND,
-        }
+        };
+        Profile::new(REPLICATION_FAILING, Cause, Latent, delay)
     }
 }

@@ -2,8 +2,7 @@
 
 use facts::report::read_error::{ReadError, ReadErrorKind};
 
-use super::ExitReason;
-use crate::rule::RuleId;
+use super::{Effect::*, ExitReason, Profile, Seen::*};
 use crate::world::delay::Delay;
 use crate::world::reset::Reset;
 
@@ -61,29 +60,27 @@ pub enum Stall {
 }
 
 impl WatchdogFault {
-    pub(super) fn rule(&self) -> Option<RuleId> {
-        Some(match self.stall {
-            Stall::Corosync { .. } => NOT_RUNNING,
-            Stall::Pmxcfs { .. } => PMXCFS_SILENT,
-            Stall::Alarm { .. } => HA_WATCHDOG_EXPIRING,
-            Stall::LostLock => HA_LRM_LOST_LOCK,
-            Stall::Lrm { is_expected: true } => return None,
-            Stall::Lrm { .. } => HA_LRM_SILENT,
-        })
-    }
-
-    pub(super) fn delay(&self) -> Delay {
-        match self.stall {
+    pub(super) fn profile(&self) -> Profile {
+        let of_lrm = match self.has_just_returned {
+            true => Delay::LASTING,
+            false => Delay::CONFIRM,
+        };
+        let (rule, delay) = match self.stall {
             Stall::Corosync {
                 failure: ReadErrorKind::Stopped,
                 may_be_restarting: true,
                 ..
-            } => Delay::timer(COROSYNC_RESTARTS_MS),
-            Stall::Corosync { .. } => Delay::timer(SYSTEMD_RESTARTS_MS),
-            Stall::Pmxcfs { .. } => Delay::timer(PMXCFS_RESTARTS_MS),
-            Stall::Alarm { has_expired, .. } if has_expired => Delay::CONFIRM,
-            _ if self.has_just_returned => Delay::LASTING,
-            _ => Delay::CONFIRM,
-        }
+            } => (Some(NOT_RUNNING), Delay::timer(COROSYNC_RESTARTS_MS)),
+            Stall::Corosync { .. } => (Some(NOT_RUNNING), Delay::timer(SYSTEMD_RESTARTS_MS)),
+            Stall::Pmxcfs { .. } => (Some(PMXCFS_SILENT), Delay::timer(PMXCFS_RESTARTS_MS)),
+            Stall::Alarm { has_expired, .. } if has_expired => {
+                (Some(HA_WATCHDOG_EXPIRING), Delay::CONFIRM)
+            }
+            Stall::Alarm { .. } => (Some(HA_WATCHDOG_EXPIRING), of_lrm),
+            Stall::LostLock => (Some(HA_LRM_LOST_LOCK), of_lrm),
+            Stall::Lrm { is_expected: true } => (None, of_lrm),
+            Stall::Lrm { is_expected: false } => (Some(HA_LRM_SILENT), of_lrm),
+        };
+        Profile::new(rule, Cause, Breaks, delay)
     }
 }

@@ -4,9 +4,7 @@ use facts::name::NodeName;
 
 use super::{Finding, Health, Severity, State, Status};
 use crate::element::Element;
-use crate::fault::{
-    BootFault, Fault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Outlook, PresenceFault,
-};
+use crate::fault::{Fault, Kind, Seen};
 use crate::world::input::Input;
 
 impl Health<'_> {
@@ -54,29 +52,22 @@ impl Health<'_> {
 
 /// Returns what a fault makes of a node, if it concerns that node.
 fn state_of(node: &NodeName, fault: &Fault, found: &Finding) -> Option<State> {
-    match fault.kind {
-        // A shutdown is a plan.
-        Kind::Presence(PresenceFault::ShuttingDown(_)) => None,
-        // A weak point is advice.
-        Kind::Link(LinkFault::Unmonitored)
-        | Kind::Boot(BootFault::Setup {
-            outlook: Outlook::WeakPoint,
-            ..
-        }) => None,
-        // Ordinary work passes through these, and one snapshot does not tell whether they last.
-        Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
-        | Kind::Host(HostFault::Disagreement { .. }) => None,
-        Kind::Host(HostFault::Unstable { ref worst, .. }) if !worst.persists => None,
-        _ if found.news.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
-        Kind::Card(_) => found.nodes.contains(node).then_some(State::Degraded),
-        _ if fault.at == Element::Cluster && found.severity > Severity::Info => {
-            found.nodes.contains(node).then_some(State::Degraded)
-        }
-        _ if fault.at.node() != Some(node) => None,
-        _ => match found.severity {
-            Severity::Info => None,
-            Severity::Warning => Some(State::Degraded),
-            Severity::Critical => Some(State::Broken),
-        },
+    if fault.profile().seen == Seen::Hint {
+        return None;
+    }
+    if found.news.hurt.iter().any(|hurt| hurt.guest.node == *node) {
+        return Some(State::Broken);
+    }
+
+    let is_shared = fault.at == Element::Cluster && found.severity > Severity::Info;
+    if is_shared || matches!(fault.kind, Kind::Card(_)) {
+        return found.nodes.contains(node).then_some(State::Degraded);
+    }
+
+    let is_own = fault.at.node() == Some(node);
+    match found.severity {
+        Severity::Info => None,
+        Severity::Warning => is_own.then_some(State::Degraded),
+        Severity::Critical => is_own.then_some(State::Broken),
     }
 }

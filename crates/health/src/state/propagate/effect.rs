@@ -16,7 +16,7 @@ impl Effect {
     pub(super) fn state(self) -> State {
         match self {
             Self::Harmless | Self::Latent => State::Working,
-            Self::Minor | Self::Impairs | Self::Interrupts => State::Degraded,
+            Self::Minor | Self::Impairs | Self::Drops | Self::Interrupts => State::Degraded,
             Self::Breaks | Self::Cuts(_) => State::Broken,
         }
     }
@@ -37,7 +37,7 @@ pub(super) fn ceph_storages(world: &World<'_>) -> impl Iterator<Item = Element> 
 
 /// Returns the elements whose state a fault lowers, and to which. Whatever rests on them follows.
 pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
-    let state = fault.kind.effect().state();
+    let state = fault.profile().effect.state();
     if state == State::Working {
         return Vec::new();
     }

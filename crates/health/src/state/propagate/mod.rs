@@ -26,11 +26,7 @@ use serde::{Deserialize, Serialize};
 use super::{Finding, Health, State, Status};
 use crate::cluster::settings::{Setting, SettingChange};
 use crate::element::Element;
-use crate::fault::{
-    CephFault, Effect, Fault, HaFault, Kind, LinkFault, LoopSign, MigrationFault, NetworkFault,
-    OwnFault, Trouble,
-};
-use crate::rule::RuleId;
+use crate::fault::{Effect, Fault, Kind, LinkFault, OwnFault, Profile, Seen};
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
 use crate::world::World;
@@ -63,6 +59,7 @@ impl fmt::Display for Severity {
 /// A finding while it is worked out, with what only that work needs.
 struct Spread<'a> {
     fault: &'a Fault,
+    profile: Profile,
     found: Finding,
     /// The needs that it leaves without a path or a server.
     lost_needs: Vec<(&'a NodeName, &'a Need)>,
@@ -77,19 +74,6 @@ struct Spread<'a> {
 impl Spread<'_> {
     fn affect<'n>(&mut self, nodes: impl IntoIterator<Item = &'n NodeName>) {
         self.found.nodes.extend(nodes.into_iter().cloned());
-    }
-
-    /// Returns the name under which it is reported. `None` if it only shows as a state.
-    fn rule(&self) -> Option<RuleId> {
-        match &self.fault.kind {
-            // A backup server can sleep between jobs.
-            Kind::Storage(_) if self.lost_needs.is_empty() => None,
-            // Ceph warns during each recovery, and `ceph health` is the place for that.
-            Kind::Ceph(CephFault::Complains { .. }) if self.found.severity == Severity::Info => {
-                None
-            }
-            _ => self.fault.rule(),
-        }
     }
 }
 
@@ -118,7 +102,7 @@ impl Found {
             }
 
             if let Some((node, port)) = fault.at.interface()
-                && fault.kind.effect() == Effect::Cuts(PortFailure::NoTraffic)
+                && fault.profile().effect == Effect::Cuts(PortFailure::NoTraffic)
             {
                 found.mute_ports.fail(node, port, PortFailure::NoTraffic);
             }
@@ -159,14 +143,20 @@ impl Health<'_> {
     /// Returns the finding under which a fault is reported. `None` if it only shows as a state.
     pub fn reported_finding(&self, fault: &Fault) -> Option<Finding> {
         let spread = self.follow(fault);
-        let rule = spread.rule()?;
+        let Profile {
+            rule,
+            seen,
+            waited_ms,
+            ..
+        } = spread.profile;
+        let rule = rule?;
 
         let suffering = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
         let mut found = self.describe(spread).named(rule);
-        found.changes = self.suspect_changes(fault, &found, &suffering);
-        found.is_symptom = fault.kind.is_symptom();
-        if let Kind::Link(link) = &fault.kind {
-            found.waited_ms = link.waited_ms();
+        found.is_symptom = matches!(seen, Seen::Symptom | Seen::Spike);
+        found.waited_ms = waited_ms;
+        if seen != Seen::Change {
+            found.changes = self.suspect_changes(fault, &found, &suffering);
         }
         Some(found)
     }
@@ -198,18 +188,15 @@ impl Health<'_> {
                 let is_on_path = users.iter().any(|need| suffers(need))
                     || changed.is_some_and(|it| fault.at.interface() == Some((name, &it)));
 
-                let is_suspect = match (change.setting, &fault.kind) {
-                    // The card has lost its settings because it is gone.
-                    (_, Kind::Network(NetworkFault::CardsChanged { .. })) => false,
-                    // These name the change themselves.
-                    (_, Kind::Path(path)) if matches!(path.trouble, Trouble::Detour(_)) => false,
-                    (_, Kind::Loop(it)) if matches!(it.sign, LoopSign::SecondUplink(_)) => false,
-                    (Setting::Version, _) => is_of_votes || matches!(fault.kind, Kind::Watchdog(_)),
-                    (_, kind) if kind.is_symptom() => is_on_path,
-                    // Routes also change because an interface or an address has gone.
-                    (Setting::Route | Setting::Gateway, _) => false,
-                    // The change can have taken the interface off its path.
-                    _ => is_on_path || users.is_empty(),
+                let is_suspect = if change.setting == Setting::Version {
+                    is_of_votes || matches!(fault.kind, Kind::Watchdog(_))
+                } else if found.is_symptom {
+                    is_on_path
+                } else {
+                    // Routes also change because an interface or an address has gone. Another change can
+                    // have taken the interface off its path.
+                    let is_route = matches!(change.setting, Setting::Route | Setting::Gateway);
+                    !is_route && (is_on_path || users.is_empty())
                 };
                 if is_suspect {
                     changes.push((name.clone(), change.clone()));
@@ -220,17 +207,15 @@ impl Health<'_> {
     }
 
     fn follow<'h>(&'h self, fault: &'h Fault) -> Spread<'h> {
+        let profile = fault.profile();
         let mut spread = Spread {
             fault,
+            profile,
             found: Finding {
-                delay: fault.delay(),
+                delay: profile.delay,
                 values: fault.extent(),
-                can_be_spike: fault.can_be_spike(),
-                is_plain_outage: stakes::is_plain_outage(&fault.kind),
-                is_settling: matches!(
-                    fault.kind,
-                    Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
-                ),
+                can_be_spike: profile.seen == Seen::Spike,
+                is_plain_outage: profile.seen == Seen::Outage,
                 last_event_ms: fault.last_event_ms,
                 recalls: fault.recalls.iter().cloned().collect(),
                 ..Finding::new(Severity::Info, fault.at.clone(), "")
@@ -240,7 +225,7 @@ impl Health<'_> {
             together_with: BTreeSet::new(),
             resets: Vec::new(),
         };
-        let effect = fault.kind.effect();
+        let effect = profile.effect;
         if effect.matters() {
             spread.found.severity = Severity::Warning;
         }
@@ -295,15 +280,11 @@ impl Health<'_> {
     /// Lowers the `status` of an element by all other faults that touch it.
     pub(super) fn apply_faults(&self, element: &Element, status: &mut Status) {
         for (fault, state) in self.faults_on(element) {
-            match fault.kind {
-                Kind::Link(_) => continue,
-                // The evidence of a broken element says it all.
-                Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)
-                    if status.is_absent || status.state == State::Broken =>
-                {
-                    continue;
-                }
-                _ => {}
+            // The evidence of a broken element says more than its lost probes.
+            let adds_nothing = fault.profile().effect == Effect::Drops
+                && (status.is_absent || status.state == State::Broken);
+            if adds_nothing || matches!(fault.kind, Kind::Link(_)) {
+                continue;
             }
 
             let part = status_of(&self.world, fault, state);

@@ -333,9 +333,9 @@ impl Health<'_> {
         if fault.trouble != Trouble::Mute {
             // A port's own errors or flaps are the cause, if it has any.
             troubled.retain(|port| {
-                self.faults_on(port).any(
-                    |(other, _)| matches!(&other.kind, Kind::Link(kind) if kind.loses_frames()),
-                )
+                self.faults_on(port).any(|(other, _)| {
+                    matches!(other.kind, Kind::Link(_)) && other.profile().effect.loses_frames()
+                })
             });
             if !troubled.is_empty() {
                 spread.found.shows_at = troubled;

@@ -47,8 +47,13 @@ impl Health<'_> {
             Kind::Ha(HaFault::LongMaintenance { .. }) => {
                 spread.found.ends_with = spread.fault.at.node().cloned().map(Element::Lrm);
             }
+            Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_))) => {
+                spread.found.is_settling = true
+            }
             Kind::Ha(HaFault::Migration(_) | HaFault::SeenStalled { .. }) => {}
-            Kind::Ha(_) => spread.affect(self.world.cluster.nodes.keys()),
+            Kind::Ha(HaFault::NoMaster | HaFault::Disarmed) => {
+                spread.affect(self.world.cluster.nodes.keys())
+            }
             Kind::Host(fault) => host::spread(fault, spread),
             Kind::Boot(fault) => host::spread_boot(fault, spread),
             Kind::Start(fault) => host::spread_start(&self.world, fault, spread),
@@ -171,7 +176,9 @@ impl Health<'_> {
             spread.lost_needs.push((&outage.node, need));
             spread.affect([&outage.node]);
         }
+        // A backup server can sleep between jobs.
         if spread.lost_needs.is_empty() {
+            spread.profile.rule = None;
             spread.found.severity = Severity::Info;
         }
 

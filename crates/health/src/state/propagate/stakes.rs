@@ -188,18 +188,6 @@ impl Health<'_> {
     }
 }
 
-/// A port that keeps its link and passes nothing does not count: its bond can use it again at any time.
-pub(super) fn is_plain_outage(kind: &Kind) -> bool {
-    match kind {
-        Kind::Link(link) => matches!(link, LinkFault::NoLink { .. } | LinkFault::LacksPorts(_)),
-        Kind::Network(NetworkFault::Switch(switch)) => !matches!(
-            switch.symptom,
-            SwitchSymptom::Flaps | SwitchSymptom::LacpUnanswered | SwitchSymptom::NodesSilent
-        ),
-        _ => false,
-    }
-}
-
 /// Returns the need whose MTU is too small for any guest that arrives. A storage server goes on sending
 /// large frames in the connections that are open, and a guest keeps the MTU that it started with.
 fn narrowed_need(mismatch: &MtuMismatch) -> Option<Stake> {
