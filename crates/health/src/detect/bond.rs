@@ -115,13 +115,10 @@ fn lacking_ports(
 /// Whether the port's own fault is about a cable to another node. That fault names both ends, so it
 /// says more than one of the bond.
 fn is_dead_direct_cable(node: &FreshNode<'_>, port: &IfaceName, known: &[Fault]) -> bool {
-    known.iter().any(|fault| match &fault.kind {
-        Kind::Link(LinkFault::NoLink {
-            outage: Some(outage),
-            ..
-        }) => outage.is_direct_cable && fault.at.interface() == Some((node.name(), port)),
-        _ => false,
-    })
+    let mut own = known
+        .iter()
+        .filter(|fault| fault.at.interface() == Some((node.name(), port)));
+    own.any(|fault| matches!(&fault.kind, Kind::Link(LinkFault::NoLink { outage: Some(it), .. }) if it.is_direct_cable))
 }
 
 /// A bond without monitoring never notices a lost carrier, so the port's own state counts too.

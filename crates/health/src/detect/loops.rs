@@ -276,34 +276,36 @@ fn lossy_nodes<'f>(
 
     let mut nodes = BTreeSet::new();
     for fault in faults {
-        match &fault.kind {
-            Kind::Path(path)
-                if !matches!(path.trouble, Trouble::Narrow(_) | Trouble::Detour(_)) =>
-            {
-                let users = path
-                    .users
-                    .iter()
-                    .filter(|(name, purpose)| is_looped(name, purpose));
-                nodes.extend(users.map(|(name, _)| name));
-            }
-            Kind::Knet(knet) => {
-                match knet.trouble {
-                    KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. } => continue,
-                    // The links of a node that starts are one-way for a moment.
-                    KnetTrouble::OneWay(_) if is_flood => continue,
-                    _ => {}
-                }
+        if let Kind::Path(path) = &fault.kind
+            && !matches!(path.trouble, Trouble::Narrow(_) | Trouble::Detour(_))
+        {
+            let users = path
+                .users
+                .iter()
+                .filter(|(name, purpose)| is_looped(name, purpose));
+            nodes.extend(users.map(|(name, _)| name));
+        }
 
-                for pair in &knet.pairs {
-                    let ends = [&pair.one, &pair.other];
-                    let looped_ends =
-                        ends.map(|name| is_looped(name, &Purpose::Corosync(pair.link)));
-                    if looped_ends == [true, true] || (!is_flood && looped_ends.contains(&true)) {
-                        nodes.extend(knet.suspects_in(pair));
-                    }
-                }
+        let Kind::Knet(knet) = &fault.kind else {
+            continue;
+        };
+        match knet.trouble {
+            KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. } => continue,
+            // The links of a node that starts are one-way for a moment.
+            KnetTrouble::OneWay(_) if is_flood => continue,
+            KnetTrouble::Down { .. }
+            | KnetTrouble::OneWay(_)
+            | KnetTrouble::Flaps(_)
+            | KnetTrouble::Lossy { .. }
+            | KnetTrouble::Retransmits(_) => {}
+        }
+
+        for pair in &knet.pairs {
+            let ends = [&pair.one, &pair.other];
+            let looped_ends = ends.map(|name| is_looped(name, &Purpose::Corosync(pair.link)));
+            if looped_ends == [true, true] || (!is_flood && looped_ends.contains(&true)) {
+                nodes.extend(knet.suspects_in(pair));
             }
-            _ => {}
         }
     }
     nodes

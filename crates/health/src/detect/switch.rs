@@ -63,9 +63,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             continue;
         };
 
-        let list = match failure.0 {
-            SwitchSymptom::NodesSilent => &mut silent,
-            _ => &mut found,
+        let list = match failure.0 == SwitchSymptom::NodesSilent {
+            true => &mut silent,
+            false => &mut found,
         };
         list.push(fault(
             world,

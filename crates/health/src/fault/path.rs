@@ -85,6 +85,7 @@ pub enum Trouble {
 pub struct KnetFault {
     pub trouble: KnetTrouble,
     pub place: Place,
+    /// Retransmits have none, because they concern the whole ring.
     pub pairs: BTreeSet<NodePair>,
     /// Whether they are all connections of a network of at least three nodes.
     pub is_whole_network: bool,

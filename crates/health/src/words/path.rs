@@ -110,16 +110,22 @@ fn failed_tests(fault: &PathFault) -> Words {
         }
         Trouble::ServerLost => at(format!("{} has lost a server", place.element()))
             .look("Check the cable of that server."),
-        _ => at(format!("{name} drops all of Quorate's test packets")).look(match place.extent {
-            Extent::Port(_) if place.is_at_ends => {
-                "Check that switch port: its cable, its VLAN and its port security.".to_owned()
-            }
-            Extent::Switch(_) => format!(
-                "Look at the console and the log of {}.",
-                where_to_look(place)
-            ),
-            _ => format!("Check {}.", where_to_look(place)),
-        }),
+        Trouble::Mute
+        | Trouble::GuestsCutOff
+        | Trouble::Unreachable
+        | Trouble::Unrouted
+        | Trouble::NoGateway(_) => {
+            at(format!("{name} drops all of Quorate's test packets")).look(match place.extent {
+                Extent::Port(_) if place.is_at_ends => {
+                    "Check that switch port: its cable, its VLAN and its port security.".to_owned()
+                }
+                Extent::Switch(_) => format!(
+                    "Look at the console and the log of {}.",
+                    where_to_look(place)
+                ),
+                _ => format!("Check {}.", where_to_look(place)),
+            })
+        }
     };
 
     match place.is_at_ends && fault.is_needed && fault.users.is_empty() {

@@ -24,7 +24,14 @@ pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {
             .iter()
             .map(|complaint| (Element::Node(complaint.node.clone()), state))
             .collect(),
-        _ => Vec::new(),
+        HostFault::Fails { .. }
+        | HostFault::Expires(_)
+        | HostFault::Drifted(_)
+        | HostFault::Unreliable(_)
+        | HostFault::Overloaded(_)
+        | HostFault::Skewed { .. }
+        | HostFault::CollectorSkewed { .. }
+        | HostFault::Disagreement { .. } => Vec::new(),
     }
 }
 
@@ -42,7 +49,14 @@ pub(super) fn spread<'h>(fault: &'h HostFault, spread: &mut Spread<'h>) {
             }
             spread.found.shows_at.clear();
         }
-        _ => {}
+        HostFault::Fails { .. }
+        | HostFault::Expires(_)
+        | HostFault::Drifted(_)
+        | HostFault::Unreliable(_)
+        | HostFault::Overloaded(_)
+        | HostFault::Skewed { .. }
+        | HostFault::CollectorSkewed { .. }
+        | HostFault::Unstable { .. } => {}
     }
 }
 

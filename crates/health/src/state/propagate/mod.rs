@@ -5,6 +5,9 @@
 //! taking the element out of the graph. It also records where each fault shows and what fails with
 //! it. One finding is the cause of another if it takes down all that the other shows at.
 
+// A new kind of fault must not get the consequences of others unnoticed.
+#![warn(clippy::wildcard_enum_match_arm)]
+
 mod card;
 mod describe;
 mod effect;

@@ -62,7 +62,14 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
                 elements.extend(disturbed.filter(|element| matches!(element, Element::Need(..))));
             }
         }
-        (_, interface) => interfaces.extend(interface),
+        (
+            NetworkFault::Vlans(_)
+            | NetworkFault::Mtu(_)
+            | NetworkFault::SharedIp { .. }
+            | NetworkFault::CardsChanged { .. }
+            | NetworkFault::LeftLacp { .. },
+            interface,
+        ) => interfaces.extend(interface),
     }
 
     for (node, name) in interfaces {
@@ -416,7 +423,7 @@ impl Health<'_> {
 fn tied_peers(mismatches: &[MtuMismatch]) -> impl Iterator<Item = &InterfaceMtu> {
     mismatches.iter().flat_map(|mismatch| match mismatch {
         MtuMismatch::Tie(segment) => segment.peers.as_slice(),
-        _ => &[],
+        MtuMismatch::Stacked { .. } | MtuMismatch::Guest { .. } | MtuMismatch::Odd { .. } => &[],
     })
 }
 

@@ -26,51 +26,33 @@ use crate::world::presence::Standing;
 /// a judgement.
 const CRITICAL_PERMILLE: u64 = 20;
 
-/// Whether no probe gets through the fault's place.
-pub(super) fn passes_nothing(kind: &Kind) -> bool {
-    match kind {
-        Kind::Knet(fault) => matches!(fault.trouble, KnetTrouble::Down { .. }),
-        Kind::Path(fault) => fault.trouble == Trouble::Mute,
-        _ => false,
-    }
-}
-
 /// Returns the elements that suffer from a fault of a path, beside its own. A fault that is not located
 /// counts at every suspect.
-pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
-    let mut elements = Vec::new();
-    match kind {
-        Kind::Path(fault) => {
-            elements.extend(
-                fault
-                    .users
-                    .iter()
-                    .map(|(node, purpose)| Element::Need(node.clone(), purpose.clone())),
-            );
-            let beside = needs_on_bad_cables(&world.graph, fault).into_iter();
-            elements.extend(beside.map(|(node, need)| need.on(node)));
-            if fault.place.is_at_ends && !fault.place.is_in_tunnels() {
-                elements.extend(fault.place.ends.keys().map(|end| end.element()));
-            }
-        }
-        Kind::Knet(fault) => {
-            for pair in &fault.pairs {
-                elements.extend(pair.elements());
-                if fault.pairs.len() == 1 && !fault.place.is_at_ends {
-                    elements
-                        .extend([&pair.one, &pair.other].map(|name| Element::Node(name.clone())));
-                }
-                for name in fault.suspects_in(pair) {
-                    elements.push(Element::Need(name.clone(), Purpose::Corosync(pair.link)));
-                }
-            }
-        }
-        Kind::Loop(fault) => elements.extend(flooded(world, fault)),
-        _ => {}
+pub(super) fn path_sufferers(world: &World<'_>, fault: &PathFault) -> BTreeSet<Element> {
+    let mut elements = BTreeSet::new();
+    for (node, purpose) in &fault.users {
+        elements.insert(Element::Need(node.clone(), purpose.clone()));
     }
+    for (node, need) in needs_on_bad_cables(&world.graph, fault) {
+        elements.insert(need.on(node));
+    }
+    if fault.place.is_at_ends && !fault.place.is_in_tunnels() {
+        elements.extend(fault.place.ends.keys().map(End::element));
+    }
+    elements
+}
 
-    elements.sort();
-    elements.dedup();
+pub(super) fn knet_sufferers(fault: &KnetFault) -> BTreeSet<Element> {
+    let mut elements = BTreeSet::new();
+    for pair in &fault.pairs {
+        elements.extend(pair.elements());
+        if fault.pairs.len() == 1 && !fault.place.is_at_ends {
+            elements.extend([&pair.one, &pair.other].map(|name| Element::Node(name.clone())));
+        }
+        for name in fault.suspects_in(pair) {
+            elements.insert(Element::Need(name.clone(), Purpose::Corosync(pair.link)));
+        }
+    }
     elements
 }
 
@@ -94,14 +76,23 @@ fn hits_all_vlans(graph: &Graph, fault: &PathFault, end: &End) -> bool {
     let is_of_cable = match fault.trouble {
         Trouble::Mute => fault.place.is_at_ends,
         Trouble::Lossy | Trouble::BlindBond => end.scope == Scope::All,
-        _ => false,
+        Trouble::LacksVlans
+        | Trouble::LacksUntagged
+        | Trouble::Narrow(_)
+        | Trouble::Detour(_)
+        | Trouble::Tunnels
+        | Trouble::GuestsCutOff
+        | Trouble::ServerLost
+        | Trouble::Unreachable
+        | Trouble::Unrouted
+        | Trouble::NoGateway(_) => false,
     };
     is_of_cable && !graph.is_standby_port(&end.port_id())
 }
 
 /// Returns the needs in a looped network, and their cards. A flood reaches all its nodes, also those
 /// that have not reported it yet. A loop can cut an agent off before that.
-fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
+pub(super) fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
     let mut needs = Vec::new();
     for (name, ports) in &fault.ports {
         needs.extend(
@@ -113,10 +104,10 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
     }
 
     let seen = needs.clone();
-    let is_flood = matches!(
-        fault.sign,
-        LoopSign::Flood { .. } | LoopSign::SecondUplink(_)
-    );
+    let is_flood = match fault.sign {
+        LoopSign::Flood { .. } | LoopSign::SecondUplink(_) => true,
+        LoopSign::OwnFrames(_) | LoopSign::FromGuest { .. } => false,
+    };
     for (name, node) in &world.graph.nodes {
         if node.is_current && !is_flood {
             continue;
@@ -179,7 +170,7 @@ impl Health<'_> {
         }
         self.explain_needs(fault, &users, spread);
 
-        match fault.trouble {
+        let is_critical = match fault.trouble {
             Trouble::NoGateway(_) => {
                 spread.found.shows_at = users
                     .iter()
@@ -191,41 +182,60 @@ impl Health<'_> {
                     let networks = self.unanswered_networks(name, is_beside);
                     spread.found.effects.extend(networks);
                 }
+                users.len() > 1
             }
-            Trouble::Unreachable => {}
+            Trouble::Unreachable => self.loses_token(fault, spread),
             // Whatever a node can read about these networks comes first.
             Trouble::GuestsCutOff => {
                 spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
                 let first = fault.cut_off.first().cloned();
                 spread.found.ends_with = first.map(|(name, purpose)| Element::Need(name, purpose));
+                self.loses_token(fault, spread)
             }
-            // A fault of the ports at which it shows explains a loss on the way to a server.
-            _ if matches!(place.extent, Extent::Servers { .. }) => {
-                spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
-                spread.found.effects = spread
-                    .lost_needs
-                    .iter()
-                    .map(|(name, need)| need.on(name))
-                    .collect();
+            Trouble::Tunnels => {
+                self.spread_by_place(fault, &users, spread);
+                users.iter().any(|(_, need)| need.is_vital())
             }
-            _ if place.is_at_ends => self.spread_from_ports(fault, spread),
-            // A fault that takes all these ports explains a loss at an unknown place between them.
-            _ if spread.fault.at == Element::Cluster => {
-                spread.found.shows_at = place.ends.keys().map(End::element).collect();
+            Trouble::Mute
+            | Trouble::LacksVlans
+            | Trouble::LacksUntagged
+            | Trouble::Lossy
+            | Trouble::BlindBond
+            | Trouble::Narrow(_)
+            | Trouble::Detour(_)
+            | Trouble::ServerLost
+            | Trouble::Unrouted => {
+                self.spread_by_place(fault, &users, spread);
+                self.loses_token(fault, spread)
             }
-            _ => {}
-        }
-
-        let is_critical = match fault.trouble {
-            Trouble::NoGateway(_) => users.len() > 1,
-            Trouble::Tunnels => users.iter().any(|(_, need)| need.is_vital()),
-            _ => self.endangers_token(
-                fault.figures.sample.permille().into(),
-                &spread.found.effects,
-            ),
         };
         if is_critical {
             spread.found.severity = Severity::Critical;
+        }
+    }
+
+    fn loses_token(&self, fault: &PathFault, spread: &Spread<'_>) -> bool {
+        let permille = fault.figures.sample.permille();
+        self.endangers_token(permille.into(), &spread.found.effects)
+    }
+
+    fn spread_by_place(
+        &self,
+        fault: &PathFault,
+        users: &[(&NodeName, &Need)],
+        spread: &mut Spread<'_>,
+    ) {
+        let place = &fault.place;
+        if let Extent::Servers { .. } = place.extent {
+            // A fault of the ports at which it shows explains a loss on the way to a server.
+            spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+            let lost = spread.lost_needs.iter();
+            spread.found.effects = lost.map(|(name, need)| need.on(name)).collect();
+        } else if place.is_at_ends {
+            self.spread_from_ports(fault, spread);
+        } else if spread.fault.at == Element::Cluster {
+            // A fault that takes all these ports explains a loss at an unknown place between them.
+            spread.found.shows_at = place.ends.keys().map(End::element).collect();
         }
     }
 
@@ -408,7 +418,7 @@ impl Health<'_> {
     }
 
     pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, spread: &mut Spread<'h>) {
-        if fault.pairs.is_empty() {
+        if let KnetTrouble::Retransmits(_) = fault.trouble {
             return;
         }
         spread.found.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
@@ -443,7 +453,11 @@ impl Health<'_> {
                 us >= u64::from(self.world.thresholds.latency_critical_us)
                     && self.has_no_spare_link(&spread.found.shows_at, &fault.trouble)
             }
-            _ => false,
+            KnetTrouble::Down { .. }
+            | KnetTrouble::OneWay(_)
+            | KnetTrouble::Flaps(_)
+            | KnetTrouble::Narrow { .. }
+            | KnetTrouble::Retransmits(_) => false,
         };
         if is_critical {
             spread.found.severity = Severity::Critical;

@@ -9,6 +9,7 @@ use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
+use super::effect::Marks;
 use super::{Severity, Spread};
 use crate::cluster::FreshNode;
 use crate::element::Element;
@@ -21,37 +22,52 @@ use crate::world::membership::{has_member, is_quorate, lacks_quorum, name_of, na
 use crate::world::place::Place;
 use crate::world::votes::is_just_forced;
 
-/// Returns the elements whose state one of these faults lowers. A node that reports is not broken
+/// Returns the elements whose state a fault of presence lowers. A node that reports is not broken
 /// itself, only its parts are.
-pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
-    let broken =
-        |part: fn(NodeName) -> Element, name: &NodeName| (part(name.clone()), State::Broken);
-    let degraded = |name: &NodeName| (Element::Node(name.clone()), State::Degraded);
-
-    match (&fault.kind, fault.at.node()) {
-        (Kind::Presence(PresenceFault::Leaving { .. } | PresenceFault::Left(_)), Some(name)) => {
-            let mut marks = vec![broken(Element::Membership, name)];
+pub(super) fn marks(world: &World<'_>, at: &Element, effect: Effect) -> Marks {
+    match at.node() {
+        Some(name) if effect == Effect::Breaks => {
+            let mut marks = vec![(Element::Membership(name.clone()), State::Broken)];
             if !world.presence(name).reports() {
-                marks.push(broken(Element::Node, name));
+                marks.push((Element::Node(name.clone()), State::Broken));
             }
             marks
         }
-        (Kind::Quorum(QuorumFault::Lost(loss)), _) => loss
+        _ => degraded_nodes(world, at),
+    }
+}
+
+pub(super) fn quorum_marks(world: &World<'_>, at: &Element, fault: &QuorumFault) -> Marks {
+    match fault {
+        QuorumFault::Lost(loss) => loss
             .reporters()
             .filter(|name| !loss.forced.contains(name))
-            .map(|name| broken(Element::Membership, name))
+            .map(|name| (Element::Membership(name.clone()), State::Broken))
             .collect(),
-        (Kind::Quorum(QuorumFault::Stuck(stuck)), _) => {
-            stuck.iter().map(|(name, _)| degraded(name)).collect()
-        }
-        (Kind::Watchdog(fault), Some(name)) => vec![match fault.stall {
-            Stall::Pmxcfs { .. } => broken(Element::Pmxcfs, name),
-            Stall::LostLock | Stall::Lrm { .. } => broken(Element::Lrm, name),
-            Stall::Corosync { .. } | Stall::Alarm { .. } => degraded(name),
-        }],
-        (_, Some(name)) => vec![degraded(name)],
-        (_, None) => world.enrolled().map(|node| degraded(&node.name)).collect(),
+        QuorumFault::Stuck(stuck) => stuck.iter().map(|(name, _)| degraded(name)).collect(),
+        QuorumFault::Split { .. } | QuorumFault::Lowered { .. } => degraded_nodes(world, at),
     }
+}
+
+pub(super) fn watchdog_marks(world: &World<'_>, at: &Element, fault: &WatchdogFault) -> Marks {
+    let part = match fault.stall {
+        Stall::Pmxcfs { .. } => Element::Pmxcfs,
+        Stall::LostLock | Stall::Lrm { .. } => Element::Lrm,
+        Stall::Corosync { .. } | Stall::Alarm { .. } => return degraded_nodes(world, at),
+    };
+    Vec::from_iter(at.node().map(|name| (part(name.clone()), State::Broken)))
+}
+
+/// Marks the node of the fault, or all nodes if it is a fault of the cluster.
+fn degraded_nodes(world: &World<'_>, at: &Element) -> Marks {
+    match at.node() {
+        Some(name) => vec![degraded(name)],
+        None => world.enrolled().map(|node| degraded(&node.name)).collect(),
+    }
+}
+
+fn degraded(name: &NodeName) -> (Element, State) {
+    (Element::Node(name.clone()), State::Degraded)
 }
 
 impl Health<'_> {
@@ -98,7 +114,9 @@ impl Health<'_> {
                     spread.found.shows_at.clear();
                 }
             }
-            _ => {}
+            (PresenceFault::ShutdownScheduled(_) | PresenceFault::ShutdownHangs { .. }, _) => {}
+            // Each other fault of presence has a node.
+            (_, None) => {}
         }
     }
 

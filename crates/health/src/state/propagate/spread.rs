@@ -106,7 +106,12 @@ impl Health<'_> {
                 .effects
                 .extend(self.lost_with(node, [interface])),
             Effect::Cuts(failure) => self.add_losses(node, interface, failure, spread),
-            _ => {}
+            Effect::Harmless
+            | Effect::Minor
+            | Effect::Latent
+            | Effect::Impairs
+            | Effect::Drops
+            | Effect::Breaks => {}
         }
     }
 
@@ -116,14 +121,13 @@ impl Health<'_> {
             return;
         };
         let name = node.name();
+        let interface = at.interface().map(|(_, interface)| interface);
 
-        match (fault, effect, at.interface()) {
-            (SettingFault::Missing(InterfaceKind::Other), ..) => {
-                spread.found.severity = Severity::Info
-            }
+        match fault {
+            SettingFault::Missing(InterfaceKind::Other) => spread.found.severity = Severity::Info,
             // If a path needs the interface, the defect of that path has the losses.
-            (SettingFault::Missing(InterfaceKind::Vlan), ..) => {}
-            (SettingFault::Diverted { links, .. }, ..) => {
+            SettingFault::Missing(InterfaceKind::Vlan) => {}
+            SettingFault::Diverted { links, .. } => {
                 for need in self
                     .needs_of(name)
                     .filter(|need| links.contains(&need.purpose))
@@ -131,13 +135,17 @@ impl Health<'_> {
                     spread.found.effects.insert(need.on(name));
                 }
             }
-            (_, Effect::Interrupts, Some((_, port))) => {
-                spread.found.effects = self.lost_with(node, [port])
+            SettingFault::ShutByTest => {
+                if let Some(port) = interface {
+                    spread.found.effects = self.lost_with(node, [port]);
+                }
             }
-            (_, Effect::Cuts(failure), Some((_, bridge))) => {
-                self.add_losses(node, bridge, failure, spread)
+            SettingFault::LacksPorts(_) => {
+                if let (Effect::Cuts(failure), Some(bridge)) = (effect, interface) {
+                    self.add_losses(node, bridge, failure, spread);
+                }
             }
-            (_, Effect::Breaks, _) => {
+            SettingFault::Missing(InterfaceKind::Bridge) | SettingFault::Defect(_) => {
                 if let SettingFault::Missing(_) = fault {
                     spread.found.effects.insert(at.clone());
                 }
@@ -161,7 +169,7 @@ impl Health<'_> {
                     spread.found.shows_at = lost.map(|(_, need)| need.on(name)).collect();
                 }
             }
-            _ => {}
+            SettingFault::Contradicted(_) | SettingFault::TestsStopped(_) => {}
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::journal::{Mishap, RecordEntry};
 use facts::name::NodeName;
 
+use super::path::{knet_sufferers, path_sufferers};
 use super::{Severity, Spread};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -42,6 +43,15 @@ pub enum Stake {
 
 /// Each stake is degraded if it can fail, and broken if it does.
 pub type Stakes = BTreeMap<Stake, State>;
+
+/// What a fault does to a corosync link that passes its place. The default is to cost redundancy.
+#[derive(Clone, Copy, Default)]
+struct ToCorosync {
+    /// Corosync's packets can be small enough to pass. The nodes' MTUs or the tests show if they are not.
+    is_spared: bool,
+    /// Whether it can cost packets now, and not only redundancy or a little time.
+    stumbles: bool,
+}
 
 impl Health<'_> {
     pub(super) fn stakes(&self, spread: &Spread<'_>) -> Stakes {
@@ -92,7 +102,9 @@ impl Health<'_> {
                 Stakes::from_iter(nodes.map(|name| (Stake::Regrouping(name), State::Degraded)))
             }
             // Corosync repeats its messages for the whole ring.
-            Kind::Knet(fault) if fault.pairs.is_empty() => of_all(Stake::Regrouping),
+            Kind::Knet(fault) if let KnetTrouble::Retransmits(_) = fault.trouble => {
+                of_all(Stake::Regrouping)
+            }
 
             // A corosync that starts reads its file, while its peers keep their running configuration.
             Kind::Host(HostFault::Drifted(_)) => of_all(Stake::Rejoin),
@@ -107,13 +119,20 @@ impl Health<'_> {
                 trouble: Trouble::NoGateway(_) | Trouble::GuestsCutOff,
                 ..
             }) => stakes_of_users(spread),
+            Kind::Path(fault) => self.path_stakes(fault, spread),
+            Kind::Knet(fault) => self.knet_stakes(fault, spread),
+            Kind::Network(NetworkFault::Mtu(all)) => self.mtu_stakes(all, spread),
+            // The other VLANs of its port work.
+            Kind::Network(NetworkFault::Vlans(_)) => {
+                self.network_stakes(spread, [], ToCorosync::default())
+            }
             Kind::Link(_)
             | Kind::Setting(_)
             | Kind::Network(_)
-            | Kind::Path(_)
-            | Kind::Knet(_)
             | Kind::Storage(_)
-            | Kind::Unexplained => self.network_stakes(spread),
+            | Kind::Unexplained => {
+                self.network_stakes(spread, [&spread.fault.at], ToCorosync::default())
+            }
 
             // The simulation of HA, Ceph's own answer and the proofs of a GO cover what these do to work.
             Kind::Ha(_)
@@ -126,35 +145,57 @@ impl Health<'_> {
         }
     }
 
-    /// Returns the needs that pass a problem's place, or any of its suspects.
-    fn network_stakes(&self, spread: &Spread<'_>) -> Stakes {
-        let fault = spread.fault;
-        let mut places =
-            BTreeSet::from_iter(spread.found.shows_at.iter().chain(&spread.found.effects));
-        let sufferers = super::path::sufferers(&self.world, &fault.kind);
-        places.extend(spread.found.suspects.iter().chain(&sufferers));
-        // The other VLANs of its port work.
-        if !matches!(fault.kind, Kind::Network(NetworkFault::Vlans(_))) {
-            places.insert(&fault.at);
-        }
+    fn path_stakes(&self, fault: &PathFault, spread: &Spread<'_>) -> Stakes {
+        let mut in_use = spread.lost_needs.iter().chain(&spread.impaired_needs);
+        let corosync = ToCorosync {
+            is_spared: matches!(fault.trouble, Trouble::Narrow(_)),
+            stumbles: in_use.any(|(_, need)| need.is_corosync()),
+        };
+        let sufferers = path_sufferers(&self.world, fault);
+        self.network_stakes(spread, sufferers.iter().chain([&spread.fault.at]), corosync)
+    }
+
+    fn knet_stakes(&self, fault: &KnetFault, spread: &Spread<'_>) -> Stakes {
+        let is_slow = matches!(fault.trouble, KnetTrouble::Slow { .. });
+        let corosync = ToCorosync {
+            is_spared: false,
+            stumbles: !is_slow || spread.found.severity == Severity::Critical,
+        };
+        let sufferers = knet_sufferers(fault);
+        self.network_stakes(spread, sufferers.iter().chain([&spread.fault.at]), corosync)
+    }
+
+    fn mtu_stakes(&self, mismatches: &[MtuMismatch], spread: &Spread<'_>) -> Stakes {
+        let mut segments = mismatches.iter().filter_map(MtuMismatch::segment);
+        let corosync = ToCorosync {
+            is_spared: !segments.any(|segment| matches!(segment.purpose, Purpose::Corosync(_))),
+            stumbles: true,
+        };
+        let mut stakes = self.network_stakes(spread, [&spread.fault.at], corosync);
+        let narrow = mismatches.iter().filter_map(narrowed_need);
+        stakes.extend(narrow.map(|stake| (stake, State::Broken)));
+        stakes
+    }
+
+    /// Returns the needs that pass these `places`, or any that the problem shows at, takes down or suspects.
+    fn network_stakes<'p>(
+        &self,
+        spread: &'p Spread<'_>,
+        places: impl IntoIterator<Item = &'p Element>,
+        corosync: ToCorosync,
+    ) -> Stakes {
+        let mut places = BTreeSet::from_iter(places);
+        places.extend(spread.found.shows_at.iter().chain(&spread.found.effects));
+        places.extend(&spread.found.suspects);
 
         let mut needs = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
-        // Corosync's packets can be small enough to pass. The nodes' MTUs or the tests show if they are not.
-        let spares_corosync = match &fault.kind {
-            Kind::Network(NetworkFault::Mtu(all)) => {
-                let mut segments = all.iter().filter_map(MtuMismatch::segment);
-                !segments.any(|segment| matches!(segment.purpose, Purpose::Corosync(_)))
-            }
-            Kind::Path(path) => matches!(path.trouble, Trouble::Narrow(_)),
-            _ => false,
-        };
         for place in places {
             let Some(name) = place.node() else {
                 continue;
             };
             let own = self
                 .needs_of(name)
-                .filter(|need| passes(need, place) && !(spares_corosync && need.is_corosync()));
+                .filter(|need| passes(need, place) && !(corosync.is_spared && need.is_corosync()));
             needs.extend(own.map(|need| (name, need)));
         }
 
@@ -175,14 +216,9 @@ impl Health<'_> {
             let has_spare = links.iter().any(|link| !needs.contains(&(name, *link)));
             if links.is_empty() {
                 stakes.insert(Stake::Vote(name.clone()), State::Degraded);
-            } else if !has_spare && makes_corosync_stumble(spread) {
+            } else if !has_spare && corosync.stumbles {
                 stakes.insert(Stake::Regrouping(name.clone()), State::Degraded);
             }
-        }
-
-        if let Kind::Network(NetworkFault::Mtu(all)) = &fault.kind {
-            let narrow = all.iter().filter_map(narrowed_need);
-            stakes.extend(narrow.map(|stake| (stake, State::Broken)));
         }
         stakes
     }
@@ -206,7 +242,10 @@ fn narrowed_need(mismatch: &MtuMismatch) -> Option<Stake> {
             purpose,
             ..
         } => (mtu, purpose),
-        _ => return None,
+        MtuMismatch::Stacked { .. }
+        | MtuMismatch::Guest { .. }
+        | MtuMismatch::Odd { .. }
+        | MtuMismatch::Tie(_) => return None,
     };
     Some(Stake::Need(mtu.node.clone(), purpose.clone()))
 }
@@ -267,22 +306,6 @@ fn stakes_of_users(spread: &Spread<'_>) -> Stakes {
         .collect()
 }
 
-/// Whether a problem on a corosync link can cost packets now, and not only redundancy or a little time.
-fn makes_corosync_stumble(spread: &Spread<'_>) -> bool {
-    match &spread.fault.kind {
-        Kind::Knet(KnetFault {
-            trouble: KnetTrouble::Slow { .. },
-            ..
-        }) => spread.found.severity == Severity::Critical,
-        Kind::Knet(_) | Kind::Network(NetworkFault::Mtu(_)) => true,
-        Kind::Path(_) => {
-            let mut in_use = spread.lost_needs.iter().chain(&spread.impaired_needs);
-            in_use.any(|(_, need)| need.is_corosync())
-        }
-        _ => false,
-    }
-}
-
 fn broken_if(is_certain: bool) -> State {
     if is_certain {
         State::Broken
@@ -292,6 +315,7 @@ fn broken_if(is_certain: bool) -> State {
 }
 
 /// Whether a need passes this element of its node.
+#[expect(clippy::wildcard_enum_match_arm, reason = "these are no faults")]
 fn passes(need: &Need, place: &Element) -> bool {
     match place {
         Element::Need(_, purpose) => need.purpose == *purpose,
@@ -302,8 +326,6 @@ fn passes(need: &Need, place: &Element) -> bool {
 }
 
 fn is_node_or_storage(element: &Element) -> bool {
-    match element {
-        Element::Need(_, purpose) => purpose.is_storage(),
-        other => matches!(other, Element::Node(_)),
-    }
+    matches!(element, Element::Node(_))
+        || matches!(element, Element::Need(_, purpose) if purpose.is_storage())
 }
