@@ -139,7 +139,7 @@ fn touched(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
 /// and links or networks that it explains can still work.
 fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
     let mut own = finding.clone();
-    own.shows_at.clear();
+    own.explained_by = judge::finding::ExplainedBy::Nothing;
     own.suspects.clear();
     own.effects.retain(|element| matches!(element, Element::Need(_, purpose) if !matches!(purpose, Purpose::CephPublic | Purpose::CephCluster)));
 

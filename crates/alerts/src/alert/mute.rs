@@ -70,7 +70,7 @@ impl RecordExtent {
         if let Some(found) = record.finding(findings) {
             extent.severity = extent.severity.max(found.severity);
             extent.nodes.extend(found.nodes.iter().cloned());
-            extent.symptoms.clone_from(&found.shows_at);
+            extent.symptoms.clone_from(found.shows_at());
             extent.values.clone_from(&found.values);
         }
 

@@ -106,7 +106,7 @@ impl FindingPast {
         let before = std::mem::take(&mut self.lost);
         for finding in findings {
             let known = before.get(&finding.rule);
-            for element in &finding.shows_at {
+            for element in finding.shows_at() {
                 let since_ms = known.and_then(|losses| losses.get(element));
                 let losses = self.lost.entry(finding.rule).or_default();
                 losses.insert(element.clone(), *since_ms.unwrap_or(&now_ms));
@@ -150,7 +150,7 @@ impl FindingPast {
     ) -> Option<RecordId> {
         let losses = self.lost.get(&finding.rule)?;
         let began_ms = finding
-            .shows_at
+            .shows_at()
             .iter()
             .filter_map(|element| losses.get(element))
             .max()?;
@@ -181,7 +181,7 @@ impl FindingPast {
             return false;
         };
         finding
-            .shows_at
+            .shows_at()
             .iter()
             .all(|element| losses.contains_key(element))
     }

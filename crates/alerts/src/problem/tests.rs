@@ -349,7 +349,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
 fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
-    let both = one.shows_at.union(&other.shows_at).cloned();
+    let both = one.shows_at().union(other.shows_at()).cloned();
     let both = Finding {
         subject: Element::Cluster,
         ..one.clone().showing_at(both)

@@ -34,7 +34,7 @@ impl Touched {
         }
 
         let places = affected.iter().chain(&finding.suspects);
-        for element in places.chain(&finding.shows_at).chain(&finding.effects) {
+        for element in places.chain(finding.shows_at()).chain(&finding.effects) {
             if self.elements.len() == MAX_TOUCHED {
                 break;
             }

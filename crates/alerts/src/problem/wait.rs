@@ -131,7 +131,7 @@ impl Ages {
                 || findings
                     .iter()
                     .any(|cause| cause.rule != finding.rule && cause.explains(finding));
-            age.places = &finding.shows_at | &finding.suspects;
+            age.places = finding.shows_at() | &finding.suspects;
             self.ages.entry(key).or_insert(age);
         }
 

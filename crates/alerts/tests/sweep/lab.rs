@@ -332,7 +332,7 @@ fn elements_of(record: &FindingRecord, findings: &[Finding], site: &Site) -> Vec
     };
 
     let mut elements = Vec::new();
-    for element in &finding.shows_at {
+    for element in finding.shows_at() {
         if let (Element::Iface(node, bond), Element::Iface(own, port)) = (&record.subject, element)
             && let Some(card) = site.cards.get(port.as_str())
             && own == node

@@ -41,7 +41,7 @@ use crate::world::World;
 use crate::world::thresholds::Thresholds;
 
 pub use crate::element::guest::{Guest, Harm, HurtGuest};
-pub use finding::{Acceptance, Evidence, Finding, Prediction};
+pub use finding::{Acceptance, Evidence, ExplainedBy, Finding, Prediction};
 pub use measures::Measures;
 pub use propagate::{Severity, Stake, Stakes};
 pub use saved::CephCounts;

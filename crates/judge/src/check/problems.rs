@@ -121,5 +121,5 @@ fn is_absence_of_others(case: &Case<'_>, found: &Finding) -> bool {
     let strands_target = case
         .targets()
         .any(|node| found.stakes.contains_key(&Stake::Vote(node.name().clone())));
-    !strands_target && !found.shows_at.is_empty() && found.shows_at.iter().all(is_of_absent_node)
+    !strands_target && found.explained_by.is_met(is_of_absent_node)
 }

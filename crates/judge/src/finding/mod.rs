@@ -3,4 +3,4 @@
 pub mod cause;
 pub mod merge;
 
-pub use health::state::{Acceptance, Evidence, Finding, Prediction, Severity};
+pub use health::state::{Acceptance, Evidence, ExplainedBy, Finding, Prediction, Severity};

@@ -16,7 +16,7 @@ use health::world::ceph::is_usual;
 use health::world::delay::Delay;
 
 use super::names::{CEPH_WARNING, NETWORK_UNPROVEN, NO_BACKUP_SEEN, UPDATE_FAILED};
-use crate::finding::{Finding, Severity};
+use crate::finding::{ExplainedBy, Finding, Severity};
 use crate::maintenance::Maintenances;
 use crate::request::Action;
 use crate::scene::Scene;
@@ -72,11 +72,8 @@ fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
             "Migrate a guest that you can do without to such a node, and let it ping its gateway.",
         );
     found.other_inputs.push((witness.clone(), first.family()));
-    for (node, purpose) in places.into_keys() {
-        found
-            .shows_at
-            .insert(Element::Need(node.clone(), purpose.clone()));
-    }
+    let needs = places.into_keys();
+    found.show_also_at(needs.map(|(node, it)| Element::Need(node.clone(), it.clone())));
 
     // Only the collector knows of a failed move, and must not forget it when it restarts.
     for node in &world.nodes {
@@ -115,7 +112,7 @@ fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
         latest.insert(
             &update.node,
             Finding {
-                shows_at: BTreeSet::new(),
+                explained_by: ExplainedBy::Nothing,
                 ..found
             }
             .named(UPDATE_FAILED),
@@ -172,7 +169,7 @@ fn missing_backups(scene: &Scene<'_>) -> Option<Finding> {
     .affects(scene.cluster.nodes.keys())
     .look("Add them to a backup job. Quorate does not see backups made by other tools.");
     found.other_inputs.push((witness.clone(), Family::Tasks));
-    found.shows_at = guests.into_keys().map(Element::Guest).collect();
+    found.explained_by = ExplainedBy::loss_of(guests.into_keys().map(Element::Guest));
     Some(found.named(NO_BACKUP_SEEN))
 }
 

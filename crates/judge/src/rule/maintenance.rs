@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::names::*;
-use crate::finding::{Finding, Severity};
+use crate::finding::{ExplainedBy, Finding, Severity};
 use crate::maintenance::{Maintenance, MaintenanceState, Maintenances, ReservedSwitch};
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
@@ -263,7 +263,7 @@ fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
 /// A record is certain at once, and no fault explains it.
 fn of_record(rule: RuleId, found: Finding) -> Finding {
     Finding {
-        shows_at: BTreeSet::new(),
+        explained_by: ExplainedBy::Nothing,
         ..found.delay(Delay::AT_ONCE)
     }
     .named(rule)

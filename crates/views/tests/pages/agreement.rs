@@ -370,7 +370,7 @@ fn lost_elements(reason: &v1::Reason, found: &[Finding]) -> Vec<Element> {
             && reason.subject == Some((&finding.subject).into_message());
         if is_its_finding {
             // An interface is also named as a symptom if only a part of its traffic is lost.
-            let mut lost = Vec::from_iter(finding.shows_at.iter().cloned());
+            let mut lost = Vec::from_iter(finding.shows_at().iter().cloned());
             lost.retain(|element| !matches!(element, Element::Iface(..)));
             lost.extend(finding.effects.get(&finding.subject).cloned());
             return lost;

@@ -255,7 +255,7 @@ fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
         Element::Cluster,
         "no quorum",
     )
-    .showing_at(of_node.shows_at.clone());
+    .showing_at(of_node.shows_at().clone());
 
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));

@@ -35,6 +35,34 @@ pub struct Acceptance {
     pub until_unix_ms: i64,
 }
 
+/// What another finding's `effects` must cover to count as the cause of this one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ExplainedBy {
+    /// No loss explains it, and no maintenance: it is always reported in its own right.
+    Nothing,
+    /// All of these elements, which the finding reports as lost or impaired.
+    LossOf(BTreeSet<Element>),
+}
+
+impl ExplainedBy {
+    /// A finding that reports no element as lost cannot follow from a loss.
+    pub fn loss_of(elements: impl IntoIterator<Item = Element>) -> Self {
+        let elements = BTreeSet::from_iter(elements);
+        match elements.is_empty() {
+            true => Self::Nothing,
+            false => Self::LossOf(elements),
+        }
+    }
+
+    /// Whether the loss of all elements that `is_lost` selects explains the finding.
+    pub fn is_met(&self, is_lost: impl Fn(&Element) -> bool) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::LossOf(elements) => elements.iter().all(is_lost),
+        }
+    }
+}
+
 /// A problem that a rule currently detects on one subject.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
@@ -63,9 +91,7 @@ pub struct Finding {
     pub remarks: Vec<String>,
     /// Further readings that the finding rests on. They have nothing to show to a reader.
     pub other_inputs: Vec<(NodeName, Family)>,
-    /// The cluster components that this finding reports as lost or impaired. Another finding counts
-    /// as its cause if that finding's `effects` covers all of them.
-    pub shows_at: BTreeSet<Element>,
+    pub explained_by: ExplainedBy,
     /// The places at one of which the fault is, if only probes show it. A finding of the same rule about
     /// one of them counts as the cause of this one.
     pub suspects: BTreeSet<Element>,
@@ -115,7 +141,7 @@ impl Finding {
             problem: None,
             acceptance: None,
             severity,
-            shows_at: BTreeSet::from([subject.clone()]),
+            explained_by: ExplainedBy::loss_of([subject.clone()]),
             subject,
             news: news.into(),
             evidence: Vec::new(),
@@ -206,17 +232,32 @@ impl Finding {
         let mut nodes = self.subject.nodes();
         if nodes.is_empty() {
             nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
-            let lost = self.shows_at.iter().chain(&self.effects);
+            let lost = self.shows_at().iter().chain(&self.effects);
             let own = lost.filter(|element| !matches!(element, Element::Knet { .. }));
             nodes.extend(own.flat_map(Element::nodes));
         }
         nodes.into_iter().cloned().collect()
     }
 
+    /// Returns the elements that the finding reports as lost or impaired.
+    pub fn shows_at(&self) -> &BTreeSet<Element> {
+        static NONE: BTreeSet<Element> = BTreeSet::new();
+        match &self.explained_by {
+            ExplainedBy::Nothing => &NONE,
+            ExplainedBy::LossOf(elements) => elements,
+        }
+    }
+
+    /// Adds elements that a cause must take down too.
+    pub fn show_also_at(&mut self, elements: impl IntoIterator<Item = Element>) {
+        let known = self.shows_at().iter().cloned();
+        self.explained_by = ExplainedBy::loss_of(known.chain(elements));
+    }
+
     /// Returns every element that the finding is about.
     pub fn elements(&self) -> impl Iterator<Item = &Element> {
         let others = self
-            .shows_at
+            .shows_at()
             .iter()
             .chain(&self.effects)
             .chain(&self.suspects);
@@ -231,8 +272,7 @@ impl Finding {
     /// Whether this finding is a cause of `other`: its impact covers everything that `other`
     /// reports as lost, and more. Or it tells which of the suspects of `other` is at fault.
     pub fn explains(&self, other: &Self) -> bool {
-        let takes_all = !other.shows_at.is_empty()
-            && other.shows_at.iter().all(|element| self.is_taken(element));
+        let takes_all = other.explained_by.is_met(|element| self.is_taken(element));
         let locates = other.suspects.contains(&self.subject) && self.rule == other.rule;
 
         (takes_all || locates)
@@ -282,11 +322,10 @@ impl Finding {
         self.effects.iter().any(|taken| taken.holds(element))
     }
 
-    /// Whether one entry of `self.effects` covers all symptoms of `other`. `false` if `other` has no
-    /// symptoms, as with a deliberate shutdown.
+    /// Whether one entry of `self.effects` is enough to explain `other`.
     fn covers_with_one_effect(&self, other: &Self) -> bool {
-        let holds_all = |taken: &Element| other.shows_at.iter().all(|element| taken.holds(element));
-        !other.shows_at.is_empty() && self.effects.iter().any(holds_all)
+        let mut effects = self.effects.iter();
+        effects.any(|taken| other.explained_by.is_met(|element| taken.holds(element)))
     }
 
     pub fn key(&self) -> (RuleId, &Element) {
@@ -316,7 +355,7 @@ impl Finding {
             merged.severity = merged.severity.max(other.severity);
             merged.nodes.extend(other.nodes.iter().cloned());
             merged.evidence.extend(other.evidence.iter().cloned());
-            merged.shows_at.extend(other.shows_at.iter().cloned());
+            merged.show_also_at(other.shows_at().clone());
             merged.effects.extend(other.effects.iter().cloned());
         }
 
@@ -332,7 +371,7 @@ impl Finding {
     #[must_use]
     pub fn showing_at(self, elements: impl IntoIterator<Item = Element>) -> Self {
         Self {
-            shows_at: elements.into_iter().collect(),
+            explained_by: ExplainedBy::loss_of(elements),
             ..self
         }
     }

@@ -72,7 +72,7 @@ impl Health<'_> {
 
         match fault.trouble {
             CardTrouble::Detached | CardTrouble::Unanswered { .. } => {}
-            CardTrouble::Unheard => spread.found.shows_at = needs(fault).collect(),
+            CardTrouble::Unheard => spread.show_at(needs(fault)),
             CardTrouble::Filtered(_)
             | CardTrouble::NotForwarded { .. }
             | CardTrouble::PeerMissing { .. } => {

@@ -7,9 +7,9 @@ use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::element::purpose::Purpose;
 use crate::fault::{
-    BootFault, HostFault, RejoinFault, RejoinProblem, ReplicationFault, StartFault,
+    Blockage, BootFault, HostFault, RejoinFault, RejoinProblem, ReplicationFault, StartFault,
 };
-use crate::state::State;
+use crate::state::{ExplainedBy, State};
 use crate::topology::{Defect, storages};
 use crate::world::World;
 
@@ -39,15 +39,14 @@ pub(super) fn spread<'h>(fault: &'h HostFault, spread: &mut Spread<'h>) {
     match fault {
         HostFault::Unsynchronised(nodes) => {
             spread.affect(nodes);
-            spread.found.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
+            spread.show_at(nodes.iter().cloned().map(Element::Clock));
         }
-        // No other fault explains it.
         HostFault::Disagreement { dissenter, topics } => {
             match dissenter {
                 Some(node) => spread.affect([node]),
                 None => spread.affect(topics.iter().flat_map(|(_, sides)| sides).flatten()),
             }
-            spread.found.shows_at.clear();
+            spread.found.explained_by = ExplainedBy::Nothing;
         }
         HostFault::Fails { .. }
         | HostFault::Expires(_)
@@ -62,14 +61,11 @@ pub(super) fn spread<'h>(fault: &'h HostFault, spread: &mut Spread<'h>) {
 
 pub(super) fn spread_boot<'h>(fault: &'h BootFault, spread: &mut Spread<'h>) {
     if let BootFault::Connections(all) = fault {
-        spread.found.shows_at.clear();
         for blockage in all {
             spread.affect([&blockage.client].into_iter().chain(&blockage.host));
-            spread.found.shows_at.insert(Element::Need(
-                blockage.client.clone(),
-                blockage.purpose.clone(),
-            ));
         }
+        let need = |it: &Blockage| Element::Need(it.client.clone(), it.purpose.clone());
+        spread.show_at(all.iter().map(need));
     }
 
     // The fault of a bond or bridge that lacks a port explains this one.
@@ -80,13 +76,13 @@ pub(super) fn spread_boot<'h>(fault: &'h BootFault, spread: &mut Spread<'h>) {
         let owners = incomplete
             .iter()
             .map(|owner| Element::Iface(node.clone(), owner.clone()));
-        spread.found.shows_at = owners.collect();
+        spread.show_at(owners);
     }
 }
 
 /// A guest stays down after the repair of its cause, so no other fault stands for this one.
 pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, spread: &mut Spread<'_>) {
-    spread.found.shows_at.clear();
+    spread.found.explained_by = ExplainedBy::Nothing;
     for (guest, _) in &fault.guests {
         if fault.is_recent {
             spread.found.news.hurt.push(HurtGuest {
@@ -124,7 +120,7 @@ pub(super) fn spread_rejoin<'h>(
     spread: &mut Spread<'h>,
 ) {
     // No outage explains a bad file, and a maintenance is when it matters most.
-    spread.found.shows_at.clear();
+    spread.found.explained_by = ExplainedBy::Nothing;
     spread.affect(fault.risks.iter().map(|risk| &risk.node));
 
     // A link that has already lost its address is the same mistake (trial `outage-digits-swapped`).
@@ -133,7 +129,7 @@ pub(super) fn spread_rejoin<'h>(
         && let Some(need) = world.graph.need(&risk.node, &Purpose::Corosync(*link))
         && world.harmful_defect(need) == Some(&Defect::NoAddress(*address))
     {
-        spread.found.shows_at.insert(need.on(&risk.node));
+        spread.show_at([need.on(&risk.node)]);
     }
 
     // The nodes of one fault share their file, so the first stands for all.
@@ -142,11 +138,6 @@ pub(super) fn spread_rejoin<'h>(
 }
 
 pub(super) fn spread_replication(fault: &ReplicationFault, spread: &mut Spread<'_>) {
-    spread.found.shows_at = fault
-        .targets()
-        .into_iter()
-        .cloned()
-        .map(Element::Node)
-        .collect();
+    spread.show_at(fault.targets().into_iter().cloned().map(Element::Node));
     spread.found.ends_with = spread.fault.at.node().cloned().map(Element::Replication);
 }

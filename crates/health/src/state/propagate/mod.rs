@@ -26,7 +26,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, Health, State, Status};
+use super::{ExplainedBy, Finding, Health, State, Status};
 use crate::cluster::settings::{Setting, SettingChange};
 use crate::element::Element;
 use crate::fault::{Effect, Fault, Kind, LinkFault, OwnFault, Profile, Seen};
@@ -77,6 +77,11 @@ struct Spread<'a> {
 impl Spread<'_> {
     fn affect<'n>(&mut self, nodes: impl IntoIterator<Item = &'n NodeName>) {
         self.found.nodes.extend(nodes.into_iter().cloned());
+    }
+
+    /// Makes a fault that takes down all these elements the cause of this one.
+    fn show_at(&mut self, elements: impl IntoIterator<Item = Element>) {
+        self.found.explained_by = ExplainedBy::loss_of(elements);
     }
 }
 

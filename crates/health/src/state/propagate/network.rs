@@ -10,7 +10,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
-use crate::state::{Health, State};
+use crate::state::{ExplainedBy, Health, State};
 use crate::topology::{Graph, Need, PathState};
 use crate::world::{PortSignal, World, configured};
 
@@ -95,7 +95,7 @@ impl Health<'_> {
                 spread.found.severity = Severity::Critical;
                 if let Some(node) = at.node() {
                     // The node may look dead, but that is the effect and not the cause.
-                    spread.found.shows_at.clear();
+                    spread.found.explained_by = ExplainedBy::Nothing;
                     spread.found.effects.insert(Element::Node(node.clone()));
                 } else {
                     // Stopping the guest ends the problem too.
@@ -105,7 +105,7 @@ impl Health<'_> {
             NetworkFault::SharedMac(conflict) => {
                 spread.found.severity = Severity::Critical;
                 // The failures of the interfaces are the effect and not the cause.
-                spread.found.shows_at.clear();
+                spread.found.explained_by = ExplainedBy::Nothing;
                 for (node, name) in &conflict.interfaces {
                     spread.affect([node]);
                     spread
@@ -140,7 +140,7 @@ impl Health<'_> {
                 .extend(lost.into_iter().map(|need| (name, need)));
         }
         if let Some(silent) = &outage.silent_peer {
-            spread.found.shows_at = [Element::Node(silent.clone())].into();
+            spread.show_at([Element::Node(silent.clone())]);
         }
 
         let ends = [Some(at), outage.other_end.as_ref()].into_iter().flatten();
@@ -190,7 +190,7 @@ impl Health<'_> {
             }
             // Losing nodes goes beyond losing a switch, so its maintenance must not hide that.
             if switch.symptom == SwitchSymptom::AllLinksLost {
-                spread.found.shows_at.insert(Element::Node(name.clone()));
+                spread.found.show_also_at([Element::Node(name.clone())]);
             }
         }
 
@@ -261,7 +261,7 @@ impl Health<'_> {
             return;
         };
         let name = node.name();
-        spread.found.shows_at = vlans.elements(name);
+        spread.show_at(vlans.elements(name));
         // A suspicion explains only what is seen to fail in these VLANs.
         if !vlans.evidence.is_certain() {
             for (port, vlan) in &vlans.lacked {
@@ -279,7 +279,7 @@ impl Health<'_> {
             return;
         }
 
-        spread.found.effects.clone_from(&spread.found.shows_at);
+        spread.found.effects = spread.found.shows_at().clone();
         for need in self.world.graph.needs_of(name) {
             if let Some(defect) = self.world.harmful_defect(need)
                 && let Some((interface, vlan)) = defect.vlan()
@@ -347,7 +347,7 @@ impl Health<'_> {
         let name = node.name();
         let element = |interface: &IfaceName| Element::Iface(name.clone(), interface.clone());
         let mut lost = Vec::from_iter(cards.iter().map(|change| &change.card.name));
-        spread.found.shows_at = lost.iter().copied().map(element).collect();
+        spread.show_at(lost.iter().copied().map(element));
 
         lost.extend(stranded);
         spread.found.effects = self.lost_with(node, lost.iter().copied());
@@ -393,7 +393,7 @@ impl Health<'_> {
             .iter()
             .partition(|need| need.only_stack().is_some_and(|stack| stack.uses(bond)));
         // The loss of the node must not count as the cause of the change.
-        spread.found.shows_at.clear();
+        spread.found.explained_by = ExplainedBy::Nothing;
 
         if let (Some(link), Some(node)) = (link, self.world.node(name)) {
             spread.found.effects = self.lost_with(node, [bond]);

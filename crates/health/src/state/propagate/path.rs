@@ -13,7 +13,7 @@ use super::{Severity, Spread};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
-use crate::state::Health;
+use crate::state::{ExplainedBy, Health};
 use crate::topology::tested::{End, Scope};
 use crate::topology::{Graph, Need};
 use crate::world::World;
@@ -172,10 +172,11 @@ impl Health<'_> {
 
         let is_critical = match fault.trouble {
             Trouble::NoGateway(_) => {
-                spread.found.shows_at = users
-                    .iter()
-                    .map(|(name, need)| world.server_or_need(name, need))
-                    .collect();
+                spread.show_at(
+                    users
+                        .iter()
+                        .map(|(name, need)| world.server_or_need(name, need)),
+                );
                 // Guests on the same ports usually have the same router.
                 for (name, gateway) in &users {
                     let is_beside = |need: &Need| gateway.ports().any(|port| need.uses(&port.name));
@@ -187,7 +188,7 @@ impl Health<'_> {
             Trouble::Unreachable => self.loses_token(fault, spread),
             // Whatever a node can read about these networks comes first.
             Trouble::GuestsCutOff => {
-                spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+                spread.show_at(users.iter().map(|(name, need)| need.on(name)));
                 let first = fault.cut_off.first().cloned();
                 spread.found.ends_with = first.map(|(name, purpose)| Element::Need(name, purpose));
                 self.loses_token(fault, spread)
@@ -228,14 +229,14 @@ impl Health<'_> {
         let place = &fault.place;
         if let Extent::Servers { .. } = place.extent {
             // A fault of the ports at which it shows explains a loss on the way to a server.
-            spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+            spread.show_at(users.iter().map(|(name, need)| need.on(name)));
             let lost = spread.lost_needs.iter();
             spread.found.effects = lost.map(|(name, need)| need.on(name)).collect();
         } else if place.is_at_ends {
             self.spread_from_ports(fault, spread);
         } else if spread.fault.at == Element::Cluster {
             // A fault that takes all these ports explains a loss at an unknown place between them.
-            spread.found.shows_at = place.ends.keys().map(End::element).collect();
+            spread.show_at(place.ends.keys().map(End::element));
         }
     }
 
@@ -348,7 +349,7 @@ impl Health<'_> {
                 })
             });
             if !troubled.is_empty() {
-                spread.found.shows_at = troubled;
+                spread.show_at(troubled);
             }
             self.explain_parted_nodes(spread);
         } else if let Extent::Switch(Some(_)) = place.extent {
@@ -421,12 +422,12 @@ impl Health<'_> {
         if let KnetTrouble::Retransmits(_) = fault.trouble {
             return;
         }
-        spread.found.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
+        spread.show_at(fault.pairs.iter().flat_map(NodePair::elements));
         spread.found.suspects = fault.place.suspects();
 
         // The peers see the links to a node come back, even if its agent does not.
         if let Extent::Node(name) = &fault.place.extent {
-            let mut links = spread.found.shows_at.iter();
+            let mut links = spread.found.shows_at().iter();
             let towards = links.find(|link| matches!(link, Element::Knet { to, .. } if to == name));
             spread.found.ends_with = towards.cloned();
         }
@@ -443,15 +444,15 @@ impl Health<'_> {
                     .effects
                     .extend(fault.links().into_iter().map(Element::Network));
                 spread.found.ends_with = spread.found.effects.first().cloned();
-                self.has_no_spare_link(&spread.found.shows_at, &fault.trouble)
+                self.has_no_spare_link(spread.found.shows_at(), &fault.trouble)
             }
             KnetTrouble::Lossy { permille } => {
-                spread.found.effects.clone_from(&spread.found.shows_at);
-                self.endangers_token(permille, &spread.found.shows_at)
+                spread.found.effects = spread.found.shows_at().clone();
+                self.endangers_token(permille, spread.found.shows_at())
             }
             KnetTrouble::Slow { us } => {
                 us >= u64::from(self.world.thresholds.latency_critical_us)
-                    && self.has_no_spare_link(&spread.found.shows_at, &fault.trouble)
+                    && self.has_no_spare_link(spread.found.shows_at(), &fault.trouble)
             }
             KnetTrouble::Down { .. }
             | KnetTrouble::OneWay(_)
@@ -516,14 +517,14 @@ impl Health<'_> {
             spread.found.effects.insert(spread.fault.at.clone());
         }
 
-        // The silence came after the flood, so it must not count as its cause.
-        spread.found.shows_at.clear();
-        for (name, ports) in fault.ports.iter().filter(|_| fault.cut_off.is_empty()) {
-            spread.found.shows_at.extend(
-                ports
-                    .iter()
-                    .map(|port| Element::Iface(name.clone(), port.clone())),
-            );
+        if !fault.cut_off.is_empty() {
+            // The silence came after the flood, so it must not count as its cause.
+            spread.found.explained_by = ExplainedBy::Nothing;
+            return;
         }
+        spread.show_at(fault.ports.iter().flat_map(|(name, ports)| {
+            let ports = ports.iter().cloned();
+            ports.map(move |port| Element::Iface(name.clone(), port))
+        }));
     }
 }

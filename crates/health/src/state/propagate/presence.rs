@@ -15,7 +15,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
-use crate::state::{Health, State};
+use crate::state::{ExplainedBy, Health, State};
 use crate::world::World;
 use crate::world::knet::links_across;
 use crate::world::membership::{has_member, is_quorate, lacks_quorum, name_of, names};
@@ -78,9 +78,8 @@ impl Health<'_> {
         match (fault, spread.fault.at.node()) {
             (PresenceFault::OutOfSight(_), _) => {
                 spread.found.severity = Severity::Critical;
-                spread.found.shows_at.clear();
+                spread.show_at(world.enrolled().map(|node| agent_path(&node.name)));
                 for node in world.enrolled() {
-                    spread.found.shows_at.insert(agent_path(&node.name));
                     spread
                         .found
                         .effects
@@ -88,7 +87,7 @@ impl Health<'_> {
                 }
             }
             (PresenceFault::AgentSilent { is_alone, .. }, Some(name)) => {
-                spread.found.shows_at = [agent_path(name)].into();
+                spread.show_at([agent_path(name)]);
                 if *is_alone {
                     spread.found.severity = Severity::Critical;
                 }
@@ -111,7 +110,7 @@ impl Health<'_> {
 
                 // During a maintenance, the shutdown is a symptom of that. Otherwise it is a root cause.
                 if !world.in_maintenance.contains(name) {
-                    spread.found.shows_at.clear();
+                    spread.found.explained_by = ExplainedBy::Nothing;
                 }
             }
             (PresenceFault::ShutdownScheduled(_) | PresenceFault::ShutdownHangs { .. }, _) => {}
@@ -127,8 +126,7 @@ impl Health<'_> {
         let mut links = self.lost_with_nodes(&[node.name().clone()].into());
         links.retain(|link| link.nodes().into_iter().any(|end| peers.contains(end)));
         if !links.is_empty() {
-            spread.found.shows_at.clone_from(&links);
-            self.leave_out_working_links(spread);
+            spread.show_at(self.without_working(links.clone()));
         }
 
         // If the node itself reports no quorum, that fault explains its links instead.
@@ -150,7 +148,7 @@ impl Health<'_> {
             }
             QuorumFault::Lowered { node, .. } => {
                 spread.affect(world.cluster.nodes.keys());
-                spread.found.shows_at = [Element::Margin].into();
+                spread.show_at([Element::Margin]);
                 if let (Some(node), Some(conf)) = (world.node(node), world.nodelist()) {
                     spread.found.effects = written_off(world, node, conf);
                 }
@@ -183,8 +181,7 @@ impl Health<'_> {
         }
         // Whatever took down all links between the partitions is the cause.
         if !spread.found.effects.is_empty() {
-            spread.found.shows_at.clone_from(&spread.found.effects);
-            self.leave_out_working_links(spread);
+            spread.show_at(self.without_working(spread.found.effects.clone()));
         }
 
         spread.resets = world.resets(world.cluster.nodes.keys());
@@ -214,17 +211,17 @@ impl Health<'_> {
                 }
             }
             LossExtent::Stopped { .. } => {
-                spread.found.shows_at = loss.stopped.iter().cloned().map(Element::Node).collect();
+                spread.show_at(loss.stopped.iter().cloned().map(Element::Node));
             }
         }
     }
 
     /// A membership needs every pair of nodes, so some links to a lost node can still work.
-    fn leave_out_working_links(&self, spread: &mut Spread<'_>) {
-        let links = &mut spread.found.shows_at;
+    fn without_working(&self, mut links: BTreeSet<Element>) -> BTreeSet<Element> {
         if links.iter().any(|link| self.state(link) == State::Broken) {
             links.retain(|link| self.state(link) != State::Working);
         }
+        links
     }
 
     pub(super) fn spread_watchdog(&self, fault: &WatchdogFault, spread: &mut Spread<'_>) {
@@ -240,8 +237,7 @@ impl Health<'_> {
             Stall::Corosync { .. } => {
                 spread.found.ends_with = Some(Element::Membership(name.clone()));
                 spread.found.effects = self.lost_with_nodes(&[name.clone()].into());
-                // No other fault counts as its cause.
-                spread.found.shows_at.clear();
+                spread.found.explained_by = ExplainedBy::Nothing;
             }
             Stall::Pmxcfs { hangs, .. } => {
                 spread.found.ends_with = Some(Element::Pmxcfs(name.clone()));
@@ -259,7 +255,7 @@ impl Health<'_> {
         // that maintenance must not suppress the alert.
         let node = self.world.node(name);
         if is_fencing && node.is_some_and(|node| !node.is_booting() && !node.is_shutting_down()) {
-            spread.found.shows_at.insert(Element::Margin);
+            spread.found.show_also_at([Element::Margin]);
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
-use crate::state::{Health, State};
+use crate::state::{ExplainedBy, Health, State};
 use crate::topology::{Failures, Need, PathState, PortFailure, SharedService};
 use crate::world::{Bond, ceph};
 
@@ -61,7 +61,7 @@ impl Health<'_> {
             Kind::Replication(fault) => host::spread_replication(fault, spread),
             Kind::Unexplained => {}
             Kind::Own(fault) => {
-                spread.found.shows_at.clear();
+                spread.found.explained_by = ExplainedBy::Nothing;
                 if fault.endangers_alerts() {
                     spread.found.severity = Severity::Critical;
                 }
@@ -71,7 +71,7 @@ impl Health<'_> {
                 if let Some(host) = self.world.host_of(SharedService::Qdevice)
                     && self.world.node(&host).is_none()
                 {
-                    spread.found.shows_at = [Element::Node(host)].into();
+                    spread.show_at([Element::Node(host)]);
                 }
             }
         }
@@ -84,7 +84,7 @@ impl Health<'_> {
         let ports = fault.ports();
         if !ports.is_empty() {
             let element = |port: &IfaceName| Element::Iface(name.clone(), port.clone());
-            spread.found.shows_at = ports.into_iter().map(element).collect();
+            spread.show_at(ports.into_iter().map(element));
         }
 
         let node = self.world.node(name);
@@ -98,7 +98,7 @@ impl Health<'_> {
 
         // A bond that lacks a port is not the cause of that port's own faults.
         if !matches!(fault, LinkFault::LacksPorts(_)) {
-            spread.found.effects.clone_from(&spread.found.shows_at);
+            spread.found.effects = spread.found.shows_at().clone();
         }
         match effect {
             Effect::Interrupts => spread
@@ -165,8 +165,8 @@ impl Health<'_> {
                 if others
                     .any(|(other, _)| matches!(other.kind, Kind::Link(LinkFault::NoLink { .. })))
                 {
-                    let lost = spread.lost_needs.iter();
-                    spread.found.shows_at = lost.map(|(_, need)| need.on(name)).collect();
+                    let lost = spread.lost_needs.iter().map(|(_, need)| need.on(name));
+                    spread.found.explained_by = ExplainedBy::loss_of(lost);
                 }
             }
             SettingFault::Contradicted(_) | SettingFault::TestsStopped(_) => {}
@@ -175,12 +175,13 @@ impl Health<'_> {
 
     fn spread_storage<'h>(&'h self, fault: &'h StorageFault, spread: &mut Spread<'h>) {
         let at = &spread.fault.at;
-        spread.found.shows_at.clear();
-        for (outage, need) in self.needed_outages(at, fault) {
-            spread
-                .found
-                .shows_at
-                .insert(self.first_suspect(outage, need));
+        let outages = self.needed_outages(at, fault);
+        spread.show_at(
+            outages
+                .iter()
+                .map(|(it, need)| self.first_suspect(it, need)),
+        );
+        for (outage, need) in outages {
             spread.lost_needs.push((&outage.node, need));
             spread.affect([&outage.node]);
         }
@@ -205,7 +206,7 @@ impl Health<'_> {
             Some((first, others)) if first == at => {
                 spread.found.effects.extend(others.iter().cloned())
             }
-            Some(_) => spread.found.shows_at = [at.clone()].into(),
+            Some(_) => spread.show_at([at.clone()]),
             None => {}
         }
     }
@@ -258,14 +259,14 @@ impl Health<'_> {
                     true => Purpose::CephCluster,
                     false => Purpose::CephPublic,
                 };
-                spread.found.shows_at = [ceph::need_of_host(&spread.fault.at, network)].into();
+                spread.show_at([ceph::need_of_host(&spread.fault.at, network)]);
             }
             CephFault::Blocked { hosts, .. } => {
                 let needs = hosts
                     .iter()
                     .map(|host| ceph::need_of_host(host, Purpose::CephCluster));
-                spread.found.shows_at = needs.collect();
-                spread.found.effects.clone_from(&spread.found.shows_at);
+                spread.show_at(needs);
+                spread.found.effects = spread.found.shows_at().clone();
             }
             CephFault::Unanswered { nodes, .. } => {
                 // If half of the nodes are gone, they took the monitors' quorum with them.
@@ -274,7 +275,7 @@ impl Health<'_> {
                 if causes.len() < world.nodes.len() {
                     causes = Vec::from_iter(nodes);
                 }
-                spread.found.shows_at = causes.iter().copied().map(public).collect();
+                spread.show_at(causes.iter().copied().map(public));
                 spread.found.effects = causes.into_iter().chain(nodes).map(public).collect();
             }
             CephFault::SlowHeartbeats {
@@ -282,16 +283,12 @@ impl Health<'_> {
                 blamed,
                 networks,
             } => {
-                spread.found.shows_at.clear();
-                for host in hosts
-                    .iter()
-                    .filter(|host| blamed.as_ref().is_none_or(|blamed| blamed == *host))
-                {
-                    spread
-                        .found
-                        .shows_at
-                        .extend(networks.iter().map(|network| self.ceph_card(host, network)));
+                let is_suspect = |host: &&Element| blamed.as_ref().is_none_or(|it| it == *host);
+                let mut cards = Vec::new();
+                for host in hosts.iter().filter(is_suspect) {
+                    cards.extend(networks.iter().map(|network| self.ceph_card(host, network)));
                 }
+                spread.show_at(cards);
             }
             CephFault::Complains { .. } => {}
         }
@@ -299,7 +296,7 @@ impl Health<'_> {
         // An outage that has only partly ended, such as one of two lost nodes, is still an outage.
         let involved: Vec<_> = spread
             .found
-            .shows_at
+            .shows_at()
             .iter()
             .filter_map(|element| Some(&world.cluster.nodes.get(element.node()?)?.name))
             .collect();

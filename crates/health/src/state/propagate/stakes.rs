@@ -185,7 +185,7 @@ impl Health<'_> {
         corosync: ToCorosync,
     ) -> Stakes {
         let mut places = BTreeSet::from_iter(places);
-        places.extend(spread.found.shows_at.iter().chain(&spread.found.effects));
+        places.extend(spread.found.shows_at().iter().chain(&spread.found.effects));
         places.extend(&spread.found.suspects);
 
         let mut needs = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();

@@ -92,7 +92,7 @@ fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding
     );
 
     match random.choice(others).filter(|_| random.u8(0..4) > 0) {
-        Some(effect) => found.causing(effect.shows_at.clone()),
+        Some(effect) => found.causing(effect.shows_at().clone()),
         None => found,
     }
 }

@@ -188,7 +188,7 @@ fn vlan_of_any_guest_is_missing_if_half_of_the_nodes_have_it() {
     expect!["warning pve-03/vmbr0: VLAN 130 is missing on vmbr0 of pve-03"]
         .assert_eq(&fixture.sentences(VLAN_MISSING));
     let lost = Element::Vlan(name("pve-03"), iface("bond0"), 130);
-    assert_eq!(findings(&fixture)[0].shows_at, [lost].into());
+    assert_eq!(*findings(&fixture)[0].shows_at(), [lost].into());
 
     fixture
         .connection("pve-01", ConnectionState::Silent)
