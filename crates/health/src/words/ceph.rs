@@ -26,7 +26,7 @@ pub(super) fn describe(at: &Element, kind: &CephFault) -> Words {
                 ),
             };
             Words::new(format!("Ceph blocks I/O, because {cause}"))
-                .harm(Loss::Service, "")
+                .loses(Loss::Service)
                 .in_short("Ceph blocks I/O")
                 .seen(format!("inactive placement groups: {groups}"))
                 .look(step)
@@ -39,7 +39,7 @@ pub(super) fn describe(at: &Element, kind: &CephFault) -> Words {
             let nodes = listed(nodes);
             Words::new(format!("Ceph does not answer on {nodes}"))
                 .seen("the query timed out")
-                .harm(Loss::Service, "")
+                .loses(Loss::Service)
                 .look(match answers_others {
                     true => format!("Check Ceph's public network on {nodes}."),
                     false => "Check Ceph's monitors, and its public network.".to_owned(),

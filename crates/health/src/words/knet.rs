@@ -45,7 +45,7 @@ pub(super) fn describe(
                 .in_short(headline(fault))
         }
         None => path::at(&fault.place, headline(fault))
-            .harm(Loss::Redundancy, "")
+            .loses(Loss::Redundancy)
             .look(step(world, fault)),
     };
     for (node, family) in witnesses {

@@ -192,7 +192,13 @@ impl Words {
         Self::new(message).harm(Loss::Part, harm)
     }
 
-    /// Says who suffers. An empty sentence means that the cause says it.
+    /// Sets the kind of harm, where the cause already says who suffers.
+    #[must_use]
+    pub fn loses(self, loss: Loss) -> Self {
+        self.harm(loss, String::new())
+    }
+
+    /// Says who suffers.
     #[must_use]
     pub fn harm(mut self, loss: Loss, sentence: impl Into<String>) -> Self {
         (self.news.loss, self.news.harm) = (loss, sentence.into());

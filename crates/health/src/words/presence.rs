@@ -22,7 +22,7 @@ pub(super) fn describe(at: &Element, kind: &PresenceFault) -> Words {
         PresenceFault::AgentSilent { is_alone, card } => {
             let words = match is_alone {
                 true => Words::new(format!("{name} does not answer"))
-                    .harm(Loss::Node, "")
+                    .loses(Loss::Node)
                     .look(format!("Check the power and the network of {name}.")),
                 false => Words::new(format!("{name} runs, but its agent stopped reporting"))
                     .read(&name, "journalctl -u quorate-agent -n 30"),
@@ -73,7 +73,7 @@ pub(super) fn describe(at: &Element, kind: &PresenceFault) -> Words {
 }
 
 fn describe_absence(name: &str, absence: &Absence) -> Words {
-    let state = |what: &str| Words::new(format!("{name} {what}")).harm(Loss::Node, "");
+    let state = |what: &str| Words::new(format!("{name} {what}")).loses(Loss::Node);
     let words = match absence.corosync {
         None => state("is down or cut off").look(format!(
             "Check the power, the console and the cables of {name}."

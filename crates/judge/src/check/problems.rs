@@ -14,7 +14,7 @@ use super::case::Case;
 use super::reliance::{Consequence, Reliance};
 use super::{Answer, Reason, ReasonKind, words};
 use crate::finding::Finding;
-use crate::rule::{RuleId, Urgency};
+use crate::rule::Urgency;
 
 /// `case` has only those of the `targets` that go down.
 pub(super) fn evaluate(case: &Case<'_>, targets: &BTreeSet<NodeName>, reasons: &mut Vec<Reason>) {
@@ -63,7 +63,7 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
     reason = reason.caused_by(Some(found));
 
     // Others would have confirmed a fault that is too little for a problem.
-    if found.rule == RuleId::UNKNOWN
+    if found.reported_as().is_none()
         && let [seen] = found.evidence.as_slice()
         && found.subject.node() != Some(&seen.node)
         && case.fresh_nodes.len() > 2

@@ -124,7 +124,7 @@ impl Reason {
 
     pub(super) fn caused_by(mut self, found: Option<&Finding>) -> Self {
         if let Some(found) = found {
-            self.rule = Some(found.rule).filter(|rule| *rule != RuleId::UNKNOWN);
+            self.rule = found.reported_as();
             self.origin = Origin::Finding(Box::new(found.clone()));
         }
         self

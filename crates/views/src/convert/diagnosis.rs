@@ -4,7 +4,6 @@ use super::IntoMessage as _;
 use judge::finding::merge;
 use judge::finding::{Finding, Severity};
 use judge::report::doctor::{Diagnosis, Entry, Section};
-use judge::rule::RuleId;
 use judge::scene::Scene;
 
 use super::FromModel;
@@ -141,7 +140,7 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
     v1::DiagnosisEntry {
         section: section.into(),
         severity: v1::Severity::from_model(found.severity).into(),
-        rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
+        rule: found.reported_as().map(|rule| rule.name.to_owned()),
         subject: Some((&found.subject).into_message()),
         headline: found.news.title(),
         cause: found

@@ -212,6 +212,11 @@ impl Finding {
         self
     }
 
+    /// Returns the rule, unless the finding only shows as a state and has none.
+    pub fn reported_as(&self) -> Option<RuleId> {
+        (self.rule != RuleId::UNKNOWN).then_some(self.rule)
+    }
+
     /// Sets the affected nodes, where [`Self::implied_nodes`] would be wrong.
     #[must_use]
     pub fn affects<'a>(mut self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Self {

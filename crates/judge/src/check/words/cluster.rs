@@ -38,7 +38,7 @@ impl From<OnVotes<'_>> for Words {
         let count = |cause: String| Self::new(cause).look("Count them yourself: `pvecm status`.");
         match objection {
             OnVotes::NoNodeLeft => Self::new("no node would be left")
-                .harm(Loss::Quorum, "")
+                .loses(Loss::Quorum)
                 .look("Take down one node at a time."),
             OnVotes::NotQuorate(request) => count(format!(
                 "{} has no quorum, and sees no votes",
