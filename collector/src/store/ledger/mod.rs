@@ -14,6 +14,7 @@
 
 pub mod decision;
 pub mod store;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod trends;
 pub mod writer;

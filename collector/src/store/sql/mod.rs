@@ -2,6 +2,7 @@
 
 pub mod postgres;
 mod postgres_tls;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
 pub(crate) mod engine;
