@@ -55,14 +55,6 @@ impl Subject {
         self.node() == Some(name)
     }
 
-    /// Whether the subject is on this node, or is a corosync path from or to it.
-    pub fn involves_node(&self, name: &str) -> bool {
-        match &self.kind {
-            Some(Kind::Path(path)) => path.from == name || path.to == name,
-            _ => self.is_on_node(name),
-        }
-    }
-
     /// The id of the switch, if the subject is one.
     pub fn switch(&self) -> Option<&str> {
         match &self.kind {

@@ -1,14 +1,9 @@
 //! Every value that differs between two JSON values, by its path.
 
-use std::fmt;
-
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::change::counterparts::index_both_by_key;
-
-/// The maximum length of a value in a sentence.
-const MAX_VALUE_CHARS: usize = 80;
 
 /// One value that differs. `null` means unknown or absent.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -26,28 +21,6 @@ impl Difference {
             .strip_prefix(path)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
     }
-}
-
-impl fmt::Display for Difference {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (before, after) = (display_value(&self.before), display_value(&self.after));
-        write!(f, "{} is {after}, was {before}", self.path)
-    }
-}
-
-/// Formats a value for a sentence, truncated to [`MAX_VALUE_CHARS`].
-fn display_value(value: &Value) -> String {
-    let text = match value {
-        Value::Null => return "unknown".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    if text.chars().count() <= MAX_VALUE_CHARS {
-        return text;
-    }
-    let mut cut: String = text.chars().take(MAX_VALUE_CHARS).collect();
-    cut.push('…');
-    cut
 }
 
 pub(super) fn differences(before: &Value, after: &Value) -> Vec<Difference> {
@@ -120,7 +93,7 @@ mod tests {
     fn check(before: &Value, after: &Value, expect: &Expect) {
         let text: Vec<String> = differences(before, after)
             .iter()
-            .map(ToString::to_string)
+            .map(|it| format!("{} is {}, was {}", it.path, it.after, it.before))
             .collect();
         expect.assert_eq(&text.join("\n"));
     }
@@ -133,7 +106,7 @@ mod tests {
             &two,
             &one,
             &expect![[r#"
-            slaves[eno1] is unknown, was {"name":"eno1","up":true}
+            slaves[eno1] is null, was {"name":"eno1","up":true}
             slaves[eno2].up is false, was true"#]],
         );
         check(&two, &two, &expect![""]);

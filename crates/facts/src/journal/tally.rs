@@ -117,20 +117,6 @@ impl Tally {
     pub fn retain(&mut self, keep: impl FnMut(&Repeat) -> bool) {
         self.repeats.retain(keep);
     }
-
-    pub fn is_empty(&self) -> bool {
-        self.repeats.is_empty()
-    }
-}
-
-impl<'a> FromIterator<&'a JournalEvent> for Tally {
-    fn from_iter<T: IntoIterator<Item = &'a JournalEvent>>(lines: T) -> Self {
-        let mut tally = Self::default();
-        for line in lines {
-            tally.add(line);
-        }
-        tally
-    }
 }
 
 impl JournalEvent {
@@ -166,7 +152,10 @@ mod tests {
             kernel(1, 3, "I/O error, dev sdb, sector 8 op 0x0:(READ)"),
             kernel(70, 3, "I/O error, dev sda, sector 4096 op 0x0:(READ)"),
         ];
-        let tally = Tally::from_iter(&lines);
+        let mut tally = Tally::default();
+        for line in &lines {
+            tally.add(line);
+        }
 
         let [sda, sdb] = tally.repeats() else {
             panic!("{tally:?}");

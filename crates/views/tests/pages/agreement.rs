@@ -342,7 +342,7 @@ fn verdict_contradictions(
 
         let mut subjects = verdict.reasons.iter().flat_map(|reason| &reason.subject);
         if verdict.answer() != Answer::Go
-            || subjects.any(|subject| subject.involves_node(node.as_str()))
+            || subjects.any(|subject| involves_node(subject, node.as_str()))
         {
             continue;
         }
@@ -441,5 +441,13 @@ fn all_views_agree_on_each_element() {
     assert!(wrong.is_empty(), "{wrong:#?}");
     for word in ["working", "degraded", "broken", "unknown"] {
         assert!(compared.contains(word), "no element was {word}");
+    }
+}
+
+/// Whether the subject is on this node, or is a corosync path from or to it.
+fn involves_node(subject: &v1::Subject, name: &str) -> bool {
+    match &subject.kind {
+        Some(Kind::Path(path)) => path.from == name || path.to == name,
+        _ => subject.is_on_node(name),
     }
 }
