@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use facts::name::without_domain;
 use facts::report::reading::Reading;
 use facts::report::{Fact, NodeReport};
 use facts::text::error_chain;
@@ -298,10 +299,8 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
         Ok(mut spool) => {
             // Without a name, nothing shows that the spool is another node's, so its events stay.
             if let Ok(host_name) = sysinfo::System::host_name() {
-                // Only the first label names a node.
-                let node = host_name.split('.').next().unwrap_or_default();
                 // On a disk that cannot be written, the spool says so itself.
-                drop(spool.claim(node));
+                drop(spool.claim(without_domain(&host_name)));
             }
             Ok(Ok(Arc::new(Mutex::new(spool))))
         }

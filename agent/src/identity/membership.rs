@@ -11,8 +11,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use facts::corosync::conf::{CorosyncConf, node_names};
-use facts::name::NodeName;
 use facts::name::identity::ClusterId;
+use facts::name::{NodeName, without_domain};
 use facts::parse::corosync_conf;
 use facts::text::{BadLine, Unreadable};
 use proto::hex::to_hex;
@@ -210,8 +210,7 @@ fn own_name(
 
     let text = host.read(HOST_NAME)?.map(|text| text.text);
     let whole = text.as_deref().map(str::trim).unwrap_or_default();
-    let short = whole.split('.').next().unwrap_or_default();
-    let short = NodeName::new(short).map_err(|_| MembershipError::NoName)?;
+    let short = NodeName::new(without_domain(whole)).map_err(|_| MembershipError::NoName)?;
     if is_listed(&short) {
         return Ok(short);
     }

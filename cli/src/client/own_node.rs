@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use facts::name::{BadName, NodeName};
+use facts::name::{BadName, NodeName, without_domain};
 use facts::report::NodeReport;
 
 use super::SOCKET;
@@ -59,8 +59,7 @@ fn socket_error_hint(error: &io::Error) -> &'static str {
 pub(crate) fn node_name() -> Result<NodeName, OwnNodeError> {
     let name =
         std::fs::read_to_string(HOSTNAME).map_err(|source| OwnNodeError::NoName { source })?;
-    let name = name.trim().split('.').next().unwrap_or_default();
-    NodeName::new(name).map_err(|source| OwnNodeError::BadName { source })
+    NodeName::new(without_domain(&name)).map_err(|source| OwnNodeError::BadName { source })
 }
 
 /// Whether this machine is `node`.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use facts::name::without_domain;
 use facts::parse::{mounts, unit_file};
 use facts::system::units::{Unit, UnitFile, Units, WATCHED};
 
@@ -102,7 +103,7 @@ fn watched_names(files: &mut Files<'_>, index: &Index) -> Result<Vec<String>, No
     let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
 
     let host_name = files.first_line("proc/sys/kernel/hostname")?;
-    if let Some(node) = host_name.as_ref().and_then(|name| name.split('.').next()) {
+    if let Some(node) = host_name.as_deref().map(without_domain) {
         names.push(format!("ceph-mon@{node}.service"));
     }
 

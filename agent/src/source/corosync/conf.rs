@@ -10,6 +10,7 @@ use facts::corosync::conf::{
     ConfCopy, CorosyncConf, CorosyncConfFiles, Draft, HostName, KeyFile, KeyState, NextStart,
     QDEVICE_DATABASE, encryption, link_endpoint, setting,
 };
+use facts::name::without_domain;
 use facts::parse::{corosync_conf, corosync_test, proc};
 use facts::report::reading::Reading;
 use facts::text::error_chain;
@@ -319,7 +320,7 @@ fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
         let text = host.read(path)?.map(|raw| raw.text).unwrap_or_default();
         let mut lines = text.lines().map(str::trim);
         let line = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
-        if let Some(name) = line.and_then(|line| line.split('.').next()) {
+        if let Some(name) = line.map(without_domain) {
             let name = name.to_owned();
             let mut addresses = host.resolve(vec![name.clone()])?.into_iter().flatten();
             let address = addresses.find(|address| !address.is_loopback());

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use facts::name::NodeName;
+use facts::name::{NodeName, without_domain};
 use facts::parse::ceph;
 use facts::proxmox::ceph::{Ceph, CephNetworks, DaemonKind, LocalCeph};
 use facts::report::read_error::ReadError;
@@ -251,7 +251,7 @@ pub(crate) fn time_until_next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> 
 /// Returns this node's position among the sorted hosts of Ceph's daemons, and the number of hosts.
 fn rank_among_hosts(host: &Host, ceph: &Ceph) -> Option<(u64, u64)> {
     let name = host.read("proc/sys/kernel/hostname").ok()??.text;
-    let name = NodeName::new(name.trim().split('.').next()?).ok()?;
+    let name = NodeName::new(without_domain(&name)).ok()?;
     let daemons = ceph.daemons.as_ref()?;
     let own = daemons.iter().find(|daemon| daemon.is_on(&name))?;
 

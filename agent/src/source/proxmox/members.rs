@@ -2,7 +2,7 @@
 //! correct even without quorum, because pmxcfs answers from memory.
 
 use facts::corosync::members::Members;
-use facts::name::NodeName;
+use facts::name::{NodeName, without_domain};
 use facts::parse::members;
 use facts::report::reading::Reading;
 
@@ -31,6 +31,6 @@ pub(crate) fn own_name(host: &Host, builder: &mut ReadingBuilder) -> Option<Stri
         return Some(name.to_string());
     }
     let text = builder.or_record_error(HOSTNAME, host.read(HOSTNAME))?;
-    let name = NodeName::new(text.text.trim().split('.').next()?).ok()?;
+    let name = NodeName::new(without_domain(&text.text)).ok()?;
     Some(name.to_string())
 }

@@ -13,6 +13,11 @@ use serde::{Deserialize, Serialize};
 pub use quorum::conf::LinkNumber;
 pub use quorum::node_id::NodeId;
 
+/// Returns the first label of a host name, which Proxmox VE takes as the node's name.
+pub fn without_domain(host_name: &str) -> &str {
+    host_name.trim().split('.').next().unwrap_or_default()
+}
+
 /// An invalid name or id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadName {
