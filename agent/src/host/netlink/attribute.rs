@@ -16,16 +16,13 @@ pub(super) struct ParseProblems {
 }
 
 impl ParseProblems {
-    pub(super) fn add(&mut self, mut why: String) {
+    pub(super) fn add(&mut self, why: impl AsRef<str>) {
         if self.sentences.len() >= MAX_SENTENCES {
             self.more += 1;
             return;
         }
-        if let Some((end, _)) = why.char_indices().nth(MAX_CHARS) {
-            why.truncate(end);
-            why.push('…');
-        }
-        self.sentences.push(why);
+        self.sentences
+            .push(facts::text::truncated(why.as_ref(), MAX_CHARS));
     }
 
     pub(super) fn extend(&mut self, sentences: Vec<String>) {

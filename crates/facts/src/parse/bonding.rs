@@ -197,17 +197,15 @@ impl<'a> BondParser<'a> {
                 // Strip the option that can follow the mode:
                 // `fault-tolerance (active-backup) (fail_over_mac active)`.
                 let mode = value.split(" (fail_over_mac ").next().unwrap_or(value);
-                bond.mode = Some(BondMode::from_word(&non_empty_value(line, mode)?));
+                bond.mode = Some(BondMode::from_word(line.word(mode)?));
             }
             "Transmit Hash Policy" => {
                 // The policy's number follows: `layer3+4 (1)`.
                 let policy = value.split(" (").next().unwrap_or(value);
-                bond.hash_policy = Some(HashPolicy::from_word(&non_empty_value(line, policy)?));
+                bond.hash_policy = Some(HashPolicy::from_word(line.word(policy)?));
             }
             "Currently Active Slave" => bond.active_slave = parse_port_name(line, value)?,
-            "MII Status" => {
-                bond.mii_status = Some(MiiStatus::from_word(&non_empty_value(line, value)?))
-            }
+            "MII Status" => bond.mii_status = Some(MiiStatus::from_word(line.word(value)?)),
             "MII Polling Interval (ms)" => bond.mii_polling_ms = Some(line.number(value, "it")?),
             "ARP Polling Interval (ms)" => bond.arp_polling_ms = Some(line.number(value, "it")?),
             "Ethernet Channel Bonding Driver"
@@ -234,7 +232,7 @@ impl<'a> BondParser<'a> {
     fn read_lacp(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let lacp = self.bond.lacp.get_or_insert_default();
         match key {
-            "LACP rate" => lacp.rate = Some(LacpRate::from_word(&non_empty_value(line, value)?)),
+            "LACP rate" => lacp.rate = Some(LacpRate::from_word(line.word(value)?)),
             "Min links" => lacp.min_links = Some(line.number(value, "the number of links")?),
             "LACP active"
             | "Aggregator selection policy (ad_select)"
@@ -265,19 +263,15 @@ impl<'a> BondParser<'a> {
             return Ok(false);
         };
         match key {
-            "MII Status" => {
-                port.mii_status = Some(MiiStatus::from_word(&non_empty_value(line, value)?))
-            }
+            "MII Status" => port.mii_status = Some(MiiStatus::from_word(line.word(value)?)),
             "Speed" => port.speed_mbps = parse_speed_mbps(line, value)?,
-            "Duplex" => port.duplex = Some(Duplex::from_word(&non_empty_value(line, value)?)),
+            "Duplex" => port.duplex = Some(Duplex::from_word(line.word(value)?)),
             "Link Failure Count" => port.failures = Some(line.number(value, "the count")?),
             "Aggregator ID" if value == "N/A" => port.aggregator_id = None,
             "Aggregator ID" => port.aggregator_id = Some(line.number(value, "the aggregator")?),
-            "Actor Churn State" => {
-                port.actor_churn = Some(Churn::from_word(&non_empty_value(line, value)?))
-            }
+            "Actor Churn State" => port.actor_churn = Some(Churn::from_word(line.word(value)?)),
             "Partner Churn State" => {
-                port.partner_churn = Some(Churn::from_word(&non_empty_value(line, value)?));
+                port.partner_churn = Some(Churn::from_word(line.word(value)?));
             }
             "Permanent HW addr"
             | "Slave queue ID"
@@ -329,13 +323,6 @@ fn is_port_key(key: &str) -> bool {
         "Aggregator ID",
     ];
     keys.contains(&key)
-}
-
-fn non_empty_value(line: Line<'_>, value: &str) -> Result<String, BadLine> {
-    match value.trim() {
-        "" => Err(BadLine::new(line, "the value is missing")),
-        word => Ok(word.to_owned()),
-    }
 }
 
 /// Parses a port's name. The kernel prints `None` if there is no such port.

@@ -28,6 +28,12 @@ pub fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: &str) -
     format!("{count} {noun}{s}")
 }
 
+/// Returns the first `max_chars` characters, and an ellipsis if there are more.
+pub fn truncated(text: &str, max_chars: usize) -> String {
+    let more = text.chars().nth(max_chars).map(|_| '…');
+    text.chars().take(max_chars).chain(more).collect()
+}
+
 /// Formats an error and its causes on one line, without repetitions.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
@@ -95,17 +101,9 @@ impl BadLine {
         Self {
             line_number: line.number,
             line: line.text.chars().take(MAX_BAD_LINE_CHARS).collect(),
-            why: truncate_reason(why.into()),
+            why: truncated(&why.into(), MAX_WHY_CHARS),
         }
     }
-}
-
-fn truncate_reason(mut why: String) -> String {
-    if let Some((end, _)) = why.char_indices().nth(MAX_WHY_CHARS) {
-        why.truncate(end);
-        why.push('…');
-    }
-    why
 }
 
 /// A text that cannot be parsed at all.
@@ -177,7 +175,7 @@ impl Unreadable {
         Self::BadLine(BadLine {
             line_number: at,
             line: around,
-            why: truncate_reason(error.to_string()),
+            why: truncated(&error.to_string(), MAX_WHY_CHARS),
         })
     }
 }
@@ -270,6 +268,14 @@ impl<'a> Line<'a> {
             .trim()
             .parse()
             .map_err(|_| BadLine::new(self, format!("{what} is not a number")))
+    }
+
+    /// Returns a value of this line without its blanks, unless nothing is left.
+    pub fn word(self, value: &str) -> Result<&str, BadLine> {
+        match value.trim() {
+            "" => Err(BadLine::new(self, "the value is missing")),
+            word => Ok(word),
+        }
     }
 
     pub fn is_blank(self) -> bool {

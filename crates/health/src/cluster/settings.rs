@@ -13,6 +13,7 @@ use facts::network::link::{Address, Link};
 use facts::network::ovs::Ovs;
 use facts::network::routes::{RouteOrigin, Routes};
 use facts::report::{Fact, Family};
+use facts::text::truncated;
 use serde::{Deserialize, Serialize};
 
 /// The kinds of facts that have settings.
@@ -110,10 +111,10 @@ impl SettingChange {
     ) -> Self {
         Self {
             at_unix_ms,
-            subject: truncated(subject),
+            subject: truncated(subject, MAX_CHARS),
             setting,
-            before: truncated(before),
-            after: truncated(after),
+            before: truncated(before, MAX_CHARS),
+            after: truncated(after, MAX_CHARS),
         }
     }
 
@@ -336,9 +337,4 @@ fn or_none(value: Option<impl ToString>) -> String {
 
 fn to_text(value: Option<impl ToString>) -> Option<String> {
     value.map(|value| value.to_string())
-}
-
-fn truncated(text: &str) -> String {
-    let more = text.chars().nth(MAX_CHARS).map(|_| '…');
-    text.chars().take(MAX_CHARS).chain(more).collect()
 }

@@ -99,7 +99,7 @@ impl QuorumtoolParser {
     fn apply_setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let corosync = &mut self.corosync;
         match key {
-            "Name" | "Cluster Name" => corosync.cluster_name = Some(non_empty_value(line, value)?),
+            "Name" | "Cluster Name" => corosync.cluster_name = Some(line.word(value)?.to_owned()),
             "Config Version" => corosync.config_version = Some(line.number(value, "the version")?),
             "Nodes" => {
                 let count = line.number(value, "the node count")?;
@@ -107,7 +107,7 @@ impl QuorumtoolParser {
                 self.node_count = Some((BadLine::new(line, why), count));
             }
             "Node ID" => corosync.node_id = Some(table::parse_node_id(line, value)?),
-            "Ring ID" => corosync.ring_id = Some(non_empty_value(line, value)?),
+            "Ring ID" => corosync.ring_id = Some(line.word(value)?.to_owned()),
             "Quorate" => corosync.quorate = Some(parse_yes_or_no(line, value)?),
             "Expected votes" => {
                 corosync.expected_votes = Some(line.number(value, "the vote count")?);
@@ -232,13 +232,6 @@ impl QuorumtoolParser {
         {
             qdevice.flags.clone_from(&local.qdevice_flags);
         }
-    }
-}
-
-fn non_empty_value(line: Line<'_>, value: &str) -> Result<String, BadLine> {
-    match value {
-        "" => Err(BadLine::new(line, "the value is missing")),
-        word => Ok(word.to_owned()),
     }
 }
 
