@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{DatabaseContext as _, IdentityError, random};
 use crate::store::sql::schema::IDENTITY_TABLES;
-use crate::store::sql::transaction::Sql;
+use crate::store::sql::transaction::{Sql, SqlResult};
 
 /// An empty file in the state directory. A command can notice it before the collector runs.
 const MARK: &str = "set-back";
@@ -45,11 +45,13 @@ pub(super) fn repair(
             .execute(&delete, &[])
             .doing("removing older identities")?;
     }
+    copy_tables(cache, database).doing("restoring the identities")
+}
+
+/// Copies all identities into empty tables.
+pub(super) fn copy_tables(from: &dyn Sql, to: &dyn Sql) -> SqlResult<()> {
     for table in IDENTITY_TABLES {
-        let rows = cache.query(&format!("SELECT * FROM {table}"), &[])?;
-        database
-            .insert(table, &rows)
-            .doing("restoring the identities")?;
+        to.insert(table, &from.query(&format!("SELECT * FROM {table}"), &[])?)?;
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use super::{CACHE, DatabaseContext as _, IdentityError, reserve, set_back};
 use crate::store::ledger::sqlite_schema;
 use crate::store::sql::DATABASE;
 use crate::store::sql::parameter::params;
-use crate::store::sql::schema::{self, FORMAT, IDENTITY_TABLES, MIGRATIONS};
+use crate::store::sql::schema::{self, FORMAT, MIGRATIONS};
 use crate::store::sql::sqlite::configure;
 use crate::store::sql::transaction::{Sql, SqlAccess, SqlResult};
 
@@ -269,9 +269,7 @@ fn check_format(found: u64) -> Result<(), IdentityError> {
 fn copy_identities(from: &dyn Sql) -> SqlResult<Connection> {
     let copy = Connection::open_in_memory()?;
     schema::migrate(&copy, MIGRATIONS)?;
-    for table in IDENTITY_TABLES {
-        copy.insert(table, &from.query(&format!("SELECT * FROM {table}"), &[])?)?;
-    }
+    set_back::copy_tables(from, &copy)?;
     Ok(copy)
 }
 
