@@ -47,7 +47,7 @@ pub(super) fn store_status_or_redirect(
     let Some(placement) = keepers.placement() else {
         return Ok(None);
     };
-    if let Some(why) = &placement.store_error
+    if let Some(why) = placement.store_error()
         && placement
             .clusters
             .values()

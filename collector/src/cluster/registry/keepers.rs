@@ -162,9 +162,8 @@ impl Keepers {
     /// takes one over.
     #[must_use]
     pub fn with_member_mode(self, is_member: bool) -> Self {
-        let store_error = Some("it has not answered yet".to_owned());
         let first = Arc::new(ClusterPlacement {
-            store_error,
+            outage: Some(Outage::NoAnswerYet),
             ..ClusterPlacement::default()
         });
         Self {
@@ -288,7 +287,8 @@ impl Keepers {
             let connected_at = Instant::now();
             let mut placements = placement.subscribe();
             let settled = placements.wait_for(|now| {
-                now.outage.is_some() || now.has_live_decider(cluster, connected_at)
+                !matches!(now.outage, None | Some(Outage::NoAnswerYet))
+                    || now.has_live_decider(cluster, connected_at)
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
         }
@@ -313,10 +313,8 @@ impl Keepers {
             return false;
         };
         let chance = match placement.outage {
-            Some(Outage::Failed) => Duration::ZERO,
-            Some(Outage::NewerFormat) => FINDS_UPGRADED_WITHIN,
-            // A store that hangs has not failed yet.
-            None if placement.store_error.is_some() => Duration::ZERO,
+            Some(Outage::NoAnswerYet | Outage::Failed(_)) => Duration::ZERO,
+            Some(Outage::NewerFormat(_)) => FINDS_UPGRADED_WITHIN,
             None => return false,
         };
 
@@ -342,8 +340,7 @@ impl Keepers {
     pub(crate) async fn caught_up(&self) {
         if let Some(placement) = &self.placement {
             let (asked, mut placements) = (Some(Instant::now()), placement.subscribe());
-            let pulse =
-                placements.wait_for(|now| now.store_error.is_some() || now.read_at >= asked);
+            let pulse = placements.wait_for(|now| now.outage.is_some() || now.read_at >= asked);
             drop(timeout(CONFIRM_TIMEOUT, pulse).await);
         }
     }
@@ -403,7 +400,7 @@ impl Keepers {
         let Some(placement) = self.placement() else {
             return Ok(());
         };
-        if placement.store_error.is_some() {
+        if placement.outage.is_some() {
             return Err(AWAY);
         }
         match timeout(CONFIRM_TIMEOUT, self.ledger.epoch(&view.cluster)).await {

@@ -74,13 +74,13 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: Arc<Keepers>, ledg
                 keepers.place(|placement| placement.clone_from(read)).await;
             }
             Err(error) => {
-                let why = error_chain(error.as_ref());
                 if !was_away {
+                    let why = error_chain(error.as_ref());
                     tracing::error!("cannot use the store: {why}; this member only sends alerts");
                 }
                 let outage = outage_of(error);
                 keepers
-                    .place(|placement| placement.begin_outage(outage, why))
+                    .place(|placement| placement.begin_outage(outage))
                     .await;
             }
         }
@@ -92,9 +92,10 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: Arc<Keepers>, ledg
 }
 
 fn outage_of(error: &anyhow::Error) -> Outage {
+    let why = error_chain(error.as_ref());
     match error.downcast_ref() {
-        Some(IdentityError::Format { .. }) => Outage::NewerFormat,
-        _ => Outage::Failed,
+        Some(IdentityError::Format { .. }) => Outage::NewerFormat(why),
+        _ => Outage::Failed(why),
     }
 }
 
@@ -131,7 +132,7 @@ impl Ownership {
             Err(error) => Err(error.into()),
         };
         let placed = placed.inspect_err(|error| {
-            if outage_of(error) == Outage::Failed {
+            if matches!(outage_of(error), Outage::Failed(_)) {
                 return store.end_session();
             }
             // If this fails, the session has ended, and with it all locks.

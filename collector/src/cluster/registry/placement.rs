@@ -11,11 +11,13 @@ use crate::access::identity::member::CollectorMember;
 use crate::cluster::keeper::STAND_IN_EPOCH;
 
 /// Why a member cannot use its store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Outage {
-    Failed,
+    /// The store has not answered since this member started.
+    NoAnswerYet,
+    Failed(String),
     /// Another member was upgraded, and has converted it.
-    NewerFormat,
+    NewerFormat(String),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -24,9 +26,7 @@ pub(crate) struct ClusterPlacement {
     pub(crate) own: String,
     pub(crate) members: BTreeMap<String, MemberState>,
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
-    /// The error, if the store is unavailable. The other fields then date from before the error.
-    pub(crate) store_error: Option<String>,
-    /// `None` also until the store's first answer.
+    /// Set while the store is unavailable. The other fields then date from before.
     pub(crate) outage: Option<Outage>,
     /// The locks and the identities were read after this instant.
     pub(crate) read_at: Option<Instant>,
@@ -65,20 +65,31 @@ impl ClusterPlacement {
     pub(super) fn stand_in(&mut self, cluster: &ClusterId) {
         let placed = self.clusters.entry(cluster.clone()).or_default();
         // The store can have come back just now.
-        if !placed.is_own && self.store_error.is_some() {
+        if !placed.is_own && self.outage.is_some() {
             (placed.epoch, placed.is_own) = (STAND_IN_EPOCH, true);
             placed.decider.clone_from(&self.own);
         }
     }
 
     /// Records that the store cannot be used. The clusters stay, unless a newer member can have them.
-    pub(super) fn begin_outage(&mut self, outage: Outage, why: String) {
-        if outage == Outage::NewerFormat && self.outage != Some(outage) {
+    pub(super) fn begin_outage(&mut self, outage: Outage) {
+        if matches!(outage, Outage::NewerFormat(_)) && !self.has_newer_format() {
             for placed in self.clusters.values_mut() {
                 (placed.decider, placed.is_own) = (String::new(), false);
             }
         }
-        (self.outage, self.store_error) = (Some(outage), Some(why));
+        self.outage = Some(outage);
+    }
+
+    pub(crate) fn has_newer_format(&self) -> bool {
+        matches!(self.outage, Some(Outage::NewerFormat(_)))
+    }
+
+    pub(crate) fn store_error(&self) -> Option<&str> {
+        match self.outage.as_ref()? {
+            Outage::NoAnswerYet => Some("it has not answered yet"),
+            Outage::Failed(why) | Outage::NewerFormat(why) => Some(why),
+        }
     }
 
     /// Returns the collector in charge of the cluster, unless it is this one.
@@ -128,7 +139,7 @@ impl ClusterPlacement {
 
         v1::StoreStatus {
             members,
-            error: self.store_error.clone(),
+            error: self.store_error().map(str::to_owned),
             synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
             remote_clusters,
         }

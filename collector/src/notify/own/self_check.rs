@@ -18,7 +18,7 @@ use crate::access::identity::set_back::SetBackNews;
 use crate::cluster::keeper::handle::CollectorClock;
 use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::registry::keepers::Keepers;
-use crate::cluster::registry::placement::{ClusterPlacement, Outage};
+use crate::cluster::registry::placement::ClusterPlacement;
 use crate::notify::health::DeliveryHealth;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -101,9 +101,9 @@ impl SelfCheck {
     /// Returns the reason why the store cannot be used, if there is one.
     pub(crate) fn store_error(&self, views: &[Arc<ClusterView>]) -> Option<String> {
         if let Some(placement) = self.keepers.placement()
-            && let Some(error) = &placement.store_error
+            && let Some(error) = placement.store_error()
         {
-            return Some(error.clone());
+            return Some(error.to_owned());
         }
         if let Some(error) = views.iter().find_map(|view| view.ledger_error.clone()) {
             return Some(error);
@@ -147,7 +147,7 @@ impl SelfCheck {
                 }
             }
             // The upgraded members do the work, and name this one.
-            if placement.outage == Some(Outage::NewerFormat) && views.is_empty() {
+            if placement.has_newer_format() && views.is_empty() {
                 record.store_error = None;
             }
         }
