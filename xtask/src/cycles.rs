@@ -9,15 +9,23 @@ use anyhow::{Result, ensure};
 /// A crate's top-level modules, and the modules that each uses.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
+/// Checks read a maintenance's record, and the rest of its folder uses the checks. So the record counts
+/// as a module of its own.
+const RECORD_FOLDER: &str = "maintenance/record";
+const RECORD_MODULE: &str = "maintenance::record";
+
 /// Checks one crate. `files` holds its code without tests, with paths relative to `src`.
 pub(crate) fn check(files: &[(&Path, impl AsRef<str>)]) -> Result<()> {
     let mut uses = Uses::new();
     for (path, text) in files {
         let top = path.iter().next().unwrap_or_default().to_string_lossy();
-        let module = top.trim_end_matches(".rs");
+        let module = match path.starts_with(RECORD_FOLDER) {
+            true => "record",
+            false => top.trim_end_matches(".rs"),
+        };
         if !["lib", "main"].contains(&module) {
             let entry = uses.entry(module.to_owned()).or_default();
-            entry.extend(used(text.as_ref()));
+            entry.extend(used(&text.as_ref().replace(RECORD_MODULE, "record")));
         }
     }
     let cycle = cycle(&uses).join(", ");

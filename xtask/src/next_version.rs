@@ -22,7 +22,7 @@ const EDITS: &[(&str, &str, &str)] = &[
         r#"#[serde(rename = "details")] pub said: ProblemDetails,"#,
     ),
     (
-        "crates/judge/src/maintenance/mod.rs",
+        "crates/judge/src/maintenance/record/mod.rs",
         "pub owner: String,",
         r#"#[serde(rename = "holder")] pub owner: String,"#,
     ),

@@ -2,9 +2,9 @@
 
 use alerts::problem::Problem;
 use health::element::Element;
+use judge::maintenance::rollout::RolloutChange;
 use judge::scene::lookup;
 use judge::scene::thing::{Kind, NameIndex, NamedItem};
-use judge::work::rollout::RolloutChange;
 use proto::v1;
 use tonic::Status;
 use views::convert::FromModel as _;

@@ -7,10 +7,10 @@ use facts::name::NodeName;
 use facts::system::power::ShutdownKind;
 use facts::text::is_unprintable;
 use health::element::Element;
-use judge::check::recovery::{Pending, Reboot, differences, missing};
-use judge::maintenance::{
-    self, MAX_PLANNED_S, MAX_REASON, Maintenance, MaintenanceState, PLANNED_S,
+use judge::maintenance::record::{
+    Difference, MAX_PLANNED_S, MAX_REASON, Maintenance, MaintenanceState, Maintenances, PLANNED_S,
 };
+use judge::maintenance::recovery::{Pending, Reboot, differences, missing};
 use judge::scene::Scene;
 use proto::v1;
 use tonic::Status;
@@ -153,7 +153,7 @@ pub(crate) struct MaintenanceView<'a> {
 
 impl MaintenanceView<'_> {
     /// Returns the maintenances, or an error if they could not be read from the ledger.
-    pub(crate) fn known_maintenances(&self) -> Result<&maintenance::Maintenances, Status> {
+    pub(crate) fn known_maintenances(&self) -> Result<&Maintenances, Status> {
         self.view.maintenances.as_deref().ok_or_else(|| {
             Status::failed_precondition(
                 "cannot read what is in maintenance; the collector's log says why",
@@ -259,7 +259,7 @@ fn maintenance_state_message(state: MaintenanceState) -> v1::MaintenanceState {
     }
 }
 
-fn difference_message(found: maintenance::Difference) -> v1::Difference {
+fn difference_message(found: Difference) -> v1::Difference {
     v1::Difference {
         node: found.node.to_string(),
         sentence: found.sentence,

@@ -7,9 +7,9 @@ use facts::name::NodeName;
 use health::element::Element;
 use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict, Visibility};
 use judge::forecast::placement::{Fate, Transfer};
-use judge::maintenance::rollout::Decision;
-use judge::maintenance::{Maintenances, clock};
-use judge::work::rollout::{
+use judge::maintenance::record::rollout::Decision;
+use judge::maintenance::record::{Maintenances, clock};
+use judge::maintenance::rollout::{
     self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest,
 };
 use proto::v1;

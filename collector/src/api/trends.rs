@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use facts::name::identity::short_name;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
 use judge::finding::Severity;
-use judge::maintenance::{Maintenance, Maintenances};
+use judge::maintenance::record::{Maintenance, Maintenances};
 use proto::v1;
 use proto::v1::TrendMarkKind;
 

@@ -2,7 +2,7 @@
 
 use facts::text::error_chain;
 use jiff::Timestamp;
-use judge::maintenance::Maintenance;
+use judge::maintenance::record::Maintenance;
 
 use super::table::table;
 use super::{ConfigArg, ListArgs};

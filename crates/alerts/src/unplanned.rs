@@ -7,7 +7,7 @@ use crate::problem::Problems;
 use facts::name::NodeName;
 use facts::system::power::ShutdownKind;
 use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
-use judge::maintenance::{Maintenances, clock};
+use judge::maintenance::record::{Maintenances, clock};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnplannedShutdown {

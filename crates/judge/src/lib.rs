@@ -15,7 +15,6 @@ pub mod check;
 pub mod forecast;
 pub mod maintenance;
 pub mod request;
-pub mod work;
 
 pub mod report;
 

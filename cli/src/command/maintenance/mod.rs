@@ -114,7 +114,7 @@ pub(crate) fn parse_duration_s(text: &str) -> Result<u32, String> {
     let seconds = u32::try_from(time.as_secs()).unwrap_or_default();
     match seconds {
         0 => Err("the minimum is 1 second".to_owned()),
-        1..=judge::maintenance::MAX_PLANNED_S => Ok(seconds),
+        1..=judge::maintenance::record::MAX_PLANNED_S => Ok(seconds),
         _ => Err("the maximum is 1 week".to_owned()),
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, PendingMessage};
 use alerts::problem::late::{self, LateLine};
 use alerts::problem::{FIRST_PROVISIONAL, ProblemStep, ProblemTransition, Problems, RecordId};
-use judge::maintenance::{self, Maintenances};
+use judge::maintenance::record::{MaintenanceTransition, Maintenances};
 
 use super::{MAX_WAITING_STEPS, Now};
 use crate::store::ledger::decision::LedgerState;
@@ -35,7 +35,7 @@ pub(crate) struct PendingSteps {
     waiting: Vec<ProblemTransition>,
     /// The problems after all persisted, in-flight and queued steps.
     ahead: Arc<Problems>,
-    waiting_maintenances: Vec<maintenance::MaintenanceTransition>,
+    waiting_maintenances: Vec<MaintenanceTransition>,
     maintenances_ahead: Maintenances,
     waiting_alerts: Vec<alert::AlertTransition>,
     alerts_ahead: Arc<Alerts>,
@@ -121,7 +121,7 @@ impl PendingSteps {
     }
 
     /// Applies maintenance changes in memory, and queues them for the ledger.
-    pub(super) fn decide_maintenances(&mut self, steps: Vec<maintenance::MaintenanceTransition>) {
+    pub(super) fn decide_maintenances(&mut self, steps: Vec<MaintenanceTransition>) {
         for step in &steps {
             self.maintenances_ahead.apply(step);
         }
@@ -129,7 +129,7 @@ impl PendingSteps {
     }
 
     /// Takes the queued maintenance changes for the next append to the ledger.
-    pub(super) fn take_maintenances(&mut self) -> Vec<maintenance::MaintenanceTransition> {
+    pub(super) fn take_maintenances(&mut self) -> Vec<MaintenanceTransition> {
         take(&mut self.waiting_maintenances)
     }
 

@@ -11,10 +11,10 @@ use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms};
 use health::world::votes;
 use judge::finding::Finding;
-use judge::maintenance::{self, Maintenances};
+use judge::maintenance::record::{MaintenanceTransition, Maintenances};
+use judge::maintenance::watch;
 use judge::rule;
 use judge::scene::Scene;
-use judge::work::watch;
 
 use crate::cluster::declarations::Declarations;
 
@@ -29,7 +29,7 @@ const CLOCK_JUMP_MS: u64 = 250;
 #[derive(Debug)]
 pub(super) struct RuleDecisions {
     pub(super) problems: Vec<ProblemTransition>,
-    pub(super) maintenances: Vec<maintenance::MaintenanceTransition>,
+    pub(super) maintenances: Vec<MaintenanceTransition>,
 }
 
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact};
 use judge::finding::Finding;
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 
 use proto::v1;
 

@@ -8,7 +8,7 @@ use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::HeldFact;
 use health::element::{CollectorPart, Element};
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 use views::convert::IntoMessage as _;
 
 use super::*;

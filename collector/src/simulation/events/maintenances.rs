@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::NodeName;
 use health::element::Element;
 use judge::check::{Action, Request};
-use judge::maintenance::{MaintenanceState, Maintenances, PLANNED_S};
+use judge::maintenance::record::{MaintenanceState, Maintenances, PLANNED_S};
 
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceAnswer, MaintenanceRequest};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use facts::name::identity::ClusterId;
-use judge::maintenance::Maintenance;
+use judge::maintenance::record::Maintenance;
 use rusqlite::{Connection, OpenFlags};
 
 use super::{LedgerError, maintenances};

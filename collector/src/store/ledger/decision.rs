@@ -9,7 +9,7 @@ use std::sync::Arc;
 use alerts::alert::{self, Alerts};
 use alerts::problem::{ProblemDetails, ProblemStep, ProblemTransition, Problems};
 use facts::name::NodeName;
-use judge::maintenance::{self, Maintenances};
+use judge::maintenance::record::{MaintenanceTransition, Maintenances};
 use serde::{Deserialize, Serialize};
 
 /// A ledger's version: the number of batches (`Decision`) appended so far.
@@ -75,7 +75,7 @@ pub struct Decision {
     pub id: DecisionId,
     pub events: Vec<TakenEvent>,
     pub transitions: Vec<ProblemTransition>,
-    pub maintenances: Vec<maintenance::MaintenanceTransition>,
+    pub maintenances: Vec<MaintenanceTransition>,
     /// The alert changes that result from the problem and maintenance changes in this batch.
     pub alerts: Vec<alert::AlertTransition>,
 }

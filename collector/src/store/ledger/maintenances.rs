@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use facts::name::NodeName;
 use judge::check::Action;
-use judge::maintenance::{
+use judge::maintenance::record::{
     Grant, MAX_OVER, Maintenance, MaintenanceTransition, Maintenances, ReservedSwitch,
 };
 use serde::de::DeserializeOwned;

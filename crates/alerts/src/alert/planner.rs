@@ -23,7 +23,7 @@ use health::state::Harm;
 use health::words::Loss;
 use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
-use judge::maintenance::rollout::Rollout;
+use judge::maintenance::record::rollout::Rollout;
 use judge::rule::InMaintenance;
 
 /// How long a finding that has reopened before must stay closed until it is announced as resolved.

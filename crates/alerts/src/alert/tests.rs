@@ -20,7 +20,7 @@ use health::element::Element;
 use health::words::News;
 use health::world::votes::{self, PartitionVotes};
 use judge::finding::Finding;
-use judge::maintenance::rollout::{Announcement, Rollout};
+use judge::maintenance::record::rollout::{Announcement, Rollout};
 
 static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
     let fixture = judge::testing::ClusterFixture::healthy();

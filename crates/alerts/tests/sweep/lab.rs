@@ -19,7 +19,7 @@ use health::world::thresholds::Thresholds;
 use health::world::votes;
 use judge::check::{self, CephAnswer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 use judge::scene::Scene;
 use judge::testing::{START_UNIX_MS, name};
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{CephAnswer, Request, Verdict, check, check_as_holder};
 use crate::finding::Finding;
-use crate::maintenance::Maintenances;
+use crate::maintenance::record::Maintenances;
 use crate::scene::{Scene, Thresholds};
 use health::cluster::{Cluster, Now};
 use health::topology::Site;

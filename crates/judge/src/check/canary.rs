@@ -6,7 +6,7 @@ use health::element::Element;
 
 use super::case::Case;
 use super::{Reason, ReasonKind};
-use crate::maintenance::Maintenances;
+use crate::maintenance::record::Maintenances;
 use crate::rule::names::UPDATE_FAILED;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {

@@ -17,7 +17,6 @@ mod guests;
 mod ha;
 mod inputs;
 mod local;
-mod maintenance_end;
 mod maintenances;
 mod members;
 mod next_boot;
@@ -26,7 +25,6 @@ mod paths;
 mod problems;
 mod promises;
 mod qdevice;
-pub mod recovery;
 mod reliance;
 mod reload;
 mod tasks;
@@ -50,7 +48,6 @@ use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
 use health::topology::Topology;
 use verdict::GoProof;
-use words::OnWork;
 
 pub use crate::request::answer::Answer;
 pub use crate::request::kind::ReasonKind;
@@ -60,10 +57,11 @@ pub use basis::Basis;
 pub use blocks::Visibility;
 pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 pub use local::check_local;
-pub use maintenance_end::{MaintenanceEnding, add_note, break_maintenance, end};
+pub(crate) use maintenances::{has_rebooted, is_unused};
 pub use outcome::{OutcomeStatus, RequestOutcome};
 pub use promises::{Promise, PromiseLine};
 pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
+pub(crate) use words::OnWork;
 
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
 /// because some rules need history that a snapshot of the cluster lacks.

@@ -56,7 +56,7 @@ impl RequestOutcome {
         self.status == OutcomeStatus::Done
     }
 
-    pub(super) fn because(self, reasons: Vec<Reason>) -> Self {
+    pub(crate) fn because(self, reasons: Vec<Reason>) -> Self {
         Self { reasons, ..self }
     }
 

@@ -94,7 +94,7 @@ impl Reason {
         Self::new(Answer::Unknown, kind, subject, words)
     }
 
-    pub(super) fn blocker(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+    pub(crate) fn blocker(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
         Self::new(Answer::NoGo, kind, subject, words)
     }
 

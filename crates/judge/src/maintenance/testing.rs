@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
+use super::record::{
     Grant, Maintenance, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
     ReservedSwitch,
 };
-use crate::check::recovery::before;
+use crate::maintenance::recovery::before;
 use crate::request::Action;
 use crate::testing::{ClusterFixture, name};
 
@@ -79,8 +79,8 @@ pub(crate) fn step(fixture: &mut ClusterFixture, step: MaintenanceStep) {
     maintenances.apply(&transition);
 }
 
-pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {
-    Some(super::OverriddenVerdict {
+pub(crate) fn no_go(sentence: &str) -> Option<super::record::OverriddenVerdict> {
+    Some(super::record::OverriddenVerdict {
         answer: crate::request::answer::Answer::NoGo,
         sentence: sentence.to_owned(),
     })

@@ -17,7 +17,7 @@ use health::world::delay::Delay;
 
 use super::names::{CEPH_WARNING, NETWORK_UNPROVEN, NO_BACKUP_SEEN, UPDATE_FAILED};
 use crate::finding::{ExplainedBy, Finding, Severity};
-use crate::maintenance::Maintenances;
+use crate::maintenance::record::Maintenances;
 use crate::request::Action;
 use crate::scene::Scene;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::names::*;
 use crate::finding::{ExplainedBy, Finding, Severity};
-use crate::maintenance::{Maintenance, MaintenanceState, Maintenances, ReservedSwitch};
+use crate::maintenance::record::{Maintenance, MaintenanceState, Maintenances, ReservedSwitch};
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
 use health::element::Element;

@@ -8,7 +8,7 @@ pub mod thing;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::maintenance::{Maintenance, Maintenances};
+use crate::maintenance::record::{Maintenance, Maintenances};
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use facts::system::power::PowerState;

@@ -11,7 +11,7 @@ use std::ops::{Deref, DerefMut};
 use crate::check::CephAnswer;
 use crate::finding::Acceptance;
 use crate::finding::{Finding, Severity};
-use crate::maintenance::Maintenances;
+use crate::maintenance::record::Maintenances;
 use crate::rule::RuleId;
 use crate::scene::Scene;
 use facts::name::NodeName;

@@ -10,7 +10,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::{Cluster, ConnectionState, HeldFact, NodeFacts, Now};
 use health::trend::{FINE_STEP, Metric, Minutes, Sampler, Trends, unix_ms};
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 use judge::rule::Urgency;
 use judge::scene::{Scene, Thresholds};
 use site::{Node, Simulator, Site};

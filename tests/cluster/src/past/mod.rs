@@ -17,7 +17,7 @@ use facts::name::identity::ClusterId;
 use health::trend::{DAY, Minutes, Trends, minutes, step_start, unix_ms};
 use jiff::Timestamp;
 use judge::check::Action;
-use judge::maintenance::{Grant, MaintenanceStep, MaintenanceTransition, PLANNED_S};
+use judge::maintenance::record::{Grant, MaintenanceStep, MaintenanceTransition, PLANNED_S};
 use quorate_collector::store::ledger::decision::{Decision, DecisionId, Revision};
 use quorate_collector::store::ledger::store::LedgerStore;
 use quorate_collector::store::ledger::trends::TrendRow;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use alerts::alert;
 use alerts::problem::ProblemTransition;
 use facts::name::NodeName;
-use judge::maintenance;
+use judge::maintenance::record::MaintenanceTransition;
 
 pub(super) use steps::StepOutcome;
 
@@ -61,7 +61,7 @@ pub enum LedgerRequest {
 #[derive(Debug, Default)]
 struct DecidedSteps {
     transitions: Vec<ProblemTransition>,
-    maintenances: Vec<maintenance::MaintenanceTransition>,
+    maintenances: Vec<MaintenanceTransition>,
     alerts: Vec<alert::AlertTransition>,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Events {
     write_error: Option<String>,
     superseded: Option<u64>,
     steps: PendingSteps,
-    maintenance_news: Vec<StepOutcome<maintenance::MaintenanceTransition>>,
+    maintenance_news: Vec<StepOutcome<MaintenanceTransition>>,
     alert_news: Vec<StepOutcome<alert::AlertTransition>>,
     is_unread: bool,
 }

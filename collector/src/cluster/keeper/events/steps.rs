@@ -6,7 +6,7 @@ use std::sync::Arc;
 use alerts::alert::{self, Alerts};
 use alerts::problem::late::{self, LateLine};
 use alerts::problem::{ProblemTransition, Problems};
-use judge::maintenance::{self, Maintenances};
+use judge::maintenance::record::{MaintenanceTransition, Maintenances};
 
 use super::Events;
 use crate::cluster::keeper::Now;
@@ -108,7 +108,7 @@ impl Events {
     /// Records that these maintenance and alert changes will never be written.
     pub(super) fn record_lost_steps(
         &mut self,
-        maintenances: impl IntoIterator<Item = maintenance::MaintenanceTransition>,
+        maintenances: impl IntoIterator<Item = MaintenanceTransition>,
         alerts: impl IntoIterator<Item = alert::AlertTransition>,
     ) {
         self.maintenance_news
@@ -120,7 +120,7 @@ impl Events {
     /// Applies maintenance changes in memory, and queues them for the ledger.
     pub(in crate::cluster::keeper) fn decide_maintenances(
         &mut self,
-        steps: Vec<maintenance::MaintenanceTransition>,
+        steps: Vec<MaintenanceTransition>,
     ) {
         self.steps.decide_maintenances(steps);
     }
@@ -128,7 +128,7 @@ impl Events {
     /// Takes the maintenance changes that were persisted or lost since the last call.
     pub(in crate::cluster::keeper) fn take_maintenance_outcomes(
         &mut self,
-    ) -> Vec<StepOutcome<maintenance::MaintenanceTransition>> {
+    ) -> Vec<StepOutcome<MaintenanceTransition>> {
         std::mem::take(&mut self.maintenance_news)
     }
 

@@ -14,7 +14,7 @@ use health::cluster::{Cluster, IdentityRecords};
 use health::whatif::Failure;
 use jiff::Timestamp;
 use judge::check::Request;
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, MaintenanceRequest};

@@ -9,17 +9,17 @@ use facts::name::NodeName;
 use facts::name::identity::short_name;
 use facts::report::Facts as _;
 use health::element::Element;
-use judge::check::recovery::{Reboot, before};
 use judge::check::{
-    self, MaintenanceEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome,
-    Unavailable, Verdict,
+    self, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome, Unavailable, Verdict,
 };
-use judge::maintenance::{
+use judge::maintenance::end::{self, MaintenanceEnding};
+use judge::maintenance::record::{
     Grant, Maintenance, MaintenanceStep, MaintenanceTransition, Maintenances, OverriddenVerdict,
     ReservedSwitch,
 };
+use judge::maintenance::recovery::{Reboot, before};
+use judge::maintenance::rollout::{self, RolloutRequest};
 use judge::scene::Scene;
-use judge::work::rollout::{self, RolloutRequest};
 use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, Output};
@@ -261,18 +261,18 @@ impl KeeperState {
                 let step = maintenances
                     .of_part(of)
                     .map(|_| MaintenanceStep::Ended { by, words });
-                (check::end(&scene, maintenances, of, ending), step)
+                (end::end(&scene, maintenances, of, ending), step)
             }
             MaintenanceRequest::Break { of, by, reason } => {
                 let (by, reason) = (by.clone(), reason.clone());
                 let step = maintenances
                     .of_part(of)
                     .map(|_| MaintenanceStep::Broken { by, reason });
-                (check::break_maintenance(&scene, maintenances, of), step)
+                (end::break_maintenance(&scene, maintenances, of), step)
             }
             MaintenanceRequest::AddNote { node, by, text } => {
                 let step = MaintenanceStep::NoteAdded { text: text.clone() };
-                (check::add_note(&scene, maintenances, node, by), Some(step))
+                (end::add_note(&scene, maintenances, node, by), Some(step))
             }
             MaintenanceRequest::Rollout(asked) => {
                 let (outcome, step) =

@@ -2,11 +2,11 @@
 
 use expect_test::expect;
 use health::element::Element;
-use judge::check::recovery::Reboot;
 use judge::check::{Action, Answer, OutcomeStatus, ReasonKind, Request};
-use judge::maintenance::rollout::Decision as RolloutDecision;
-use judge::maintenance::{Maintenance, MaintenanceState};
-use judge::work::rollout::{RolloutChange, RolloutRequest};
+use judge::maintenance::record::rollout::Decision as RolloutDecision;
+use judge::maintenance::record::{Maintenance, MaintenanceState};
+use judge::maintenance::recovery::Reboot;
+use judge::maintenance::rollout::{RolloutChange, RolloutRequest};
 
 use super::*;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;

@@ -246,15 +246,15 @@ fn stored_formats_are_unchanged() {
     for (table, body) in [
         (
             "maintenance",
-            describe::<maintenance::Maintenance>(&[], &mut named),
+            describe::<record::Maintenance>(&[], &mut named),
         ),
         (
             "regression",
-            describe::<maintenance::canary::Regression>(&[], &mut named),
+            describe::<record::canary::Regression>(&[], &mut named),
         ),
         (
             "rollout",
-            describe::<maintenance::rollout::Rollout>(&[], &mut named),
+            describe::<record::rollout::Rollout>(&[], &mut named),
         ),
         ("transition", describe::<ProblemTransition>(&[], &mut named)),
         (

@@ -21,7 +21,7 @@ use facts::report::Family;
 use health::element::Element;
 use judge::check::Action;
 use judge::finding::Severity;
-use judge::maintenance::{self, Maintenances};
+use judge::maintenance::record::{self, Maintenances};
 use prost::Message as _;
 
 use super::database::SqlLedger;
@@ -455,8 +455,8 @@ fn newer_migrations() -> Vec<&'static str> {
     [MIGRATIONS, &["ALTER TABLE event ADD COLUMN note TEXT;"]].concat()
 }
 
-fn granted() -> maintenance::MaintenanceStep {
-    let grant = maintenance::Grant {
+fn granted() -> record::MaintenanceStep {
+    let grant = record::Grant {
         nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
         switch: None,
         action: Action::Reboot,
@@ -469,11 +469,11 @@ fn granted() -> maintenance::MaintenanceStep {
         request_id: String::new(),
         before: BTreeMap::new(),
     };
-    maintenance::MaintenanceStep::Granted(Box::new(grant))
+    record::MaintenanceStep::Granted(Box::new(grant))
 }
 
-fn regressed() -> maintenance::MaintenanceStep {
-    maintenance::MaintenanceStep::Regressed(Box::new(maintenance::canary::Regression {
+fn regressed() -> record::MaintenanceStep {
+    record::MaintenanceStep::Regressed(Box::new(record::canary::Regression {
         maintenance: 1,
         node: NodeName::new("pve-01").unwrap(),
         since_unix_ms: 5_000,
@@ -484,8 +484,8 @@ fn regressed() -> maintenance::MaintenanceStep {
     }))
 }
 
-fn rollout_started() -> maintenance::MaintenanceStep {
-    let rollout = maintenance::rollout::Rollout {
+fn rollout_started() -> record::MaintenanceStep {
+    let rollout = record::rollout::Rollout {
         number: 1,
         owner: "anna".to_owned(),
         reason: "updates".to_owned(),
@@ -495,14 +495,12 @@ fn rollout_started() -> maintenance::MaintenanceStep {
         cancelled: None,
         news: None,
     };
-    maintenance::MaintenanceStep::Rollout(maintenance::rollout::RolloutStep::Started(Box::new(
-        rollout,
-    )))
+    record::MaintenanceStep::Rollout(record::rollout::RolloutStep::Started(Box::new(rollout)))
 }
 
-fn broken() -> maintenance::MaintenanceStep {
+fn broken() -> record::MaintenanceStep {
     let (by, reason) = ("ben".to_owned(), "nobody works".to_owned());
-    maintenance::MaintenanceStep::Broken { by, reason }
+    record::MaintenanceStep::Broken { by, reason }
 }
 
 #[tokio::test]
@@ -511,14 +509,14 @@ async fn snapshot_reflects_appended_maintenance_changes() {
         let steps = [
             rollout_started(),
             granted(),
-            maintenance::MaintenanceStep::Departed,
+            record::MaintenanceStep::Departed,
             regressed(),
             broken(),
-            maintenance::MaintenanceStep::Compared(Vec::new()),
+            record::MaintenanceStep::Compared(Vec::new()),
         ];
         let mut maintenances = Maintenances::default();
         for (revision, step) in (0..).zip(steps) {
-            let step = maintenance::MaintenanceTransition {
+            let step = record::MaintenanceTransition {
                 number: 1,
                 at_unix_ms: 1_700_000_000_000,
                 step,

@@ -17,12 +17,8 @@ async fn append(ledger: &SqlLedger, change: impl FnOnce(&mut Decision)) {
     assert_eq!(appended, AppendOutcome::Ok(revision.next()));
 }
 
-async fn append_maintenance(
-    ledger: &SqlLedger,
-    number: u64,
-    steps: &[maintenance::MaintenanceStep],
-) {
-    let transitions = steps.iter().map(|step| maintenance::MaintenanceTransition {
+async fn append_maintenance(ledger: &SqlLedger, number: u64, steps: &[record::MaintenanceStep]) {
+    let transitions = steps.iter().map(|step| record::MaintenanceTransition {
         number,
         at_unix_ms: 5_000,
         step: step.clone(),

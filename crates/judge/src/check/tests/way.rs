@@ -2,8 +2,8 @@
 
 use super::guests::{datacenter, migrating, told};
 use super::*;
+use crate::maintenance::rollout;
 use crate::testing::network::stock;
-use crate::work::rollout;
 use facts::proxmox::logins::{FailureKind, Login, LoginFailure};
 use facts::proxmox::tasks::{FailedMigration, MigrationError};
 

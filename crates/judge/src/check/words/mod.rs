@@ -15,7 +15,8 @@ pub(super) use cluster::{OnMembers, OnVotes};
 pub(super) use guests::OnGuests;
 pub(super) use network::OnNetwork;
 pub(super) use notes::{Gap, Note};
-pub(super) use target::{OnReadings, OnReturn, OnWork};
+pub(crate) use target::OnWork;
+pub(super) use target::{OnReadings, OnReturn};
 
 use facts::name::NodeName;
 use health::words::{Loss, Words};

@@ -12,7 +12,7 @@ use health::whatif::NetworkLoss;
 use health::words::Words;
 
 use crate::forecast::placement::{Fate, GuestOutcome, Obstacle, Transfer, Unproven};
-use crate::maintenance::Maintenance;
+use crate::maintenance::record::Maintenance;
 use crate::request::{Action, Request};
 use crate::scene::{CephDaemons, CephQuestion};
 

@@ -12,8 +12,8 @@ use health::world::input::{Gap, Input};
 
 use super::cluster::declare;
 use super::{TWO_NODES_DOWN, ask_agent};
-use crate::maintenance::Maintenance;
-use crate::maintenance::canary::Regression;
+use crate::maintenance::record::Maintenance;
+use crate::maintenance::record::canary::Regression;
 
 pub(in crate::check) enum OnReturn<'a> {
     Silent(&'a NodeName),
@@ -160,7 +160,7 @@ fn with_step(words: Words, node: &FreshNode<'_>) -> Words {
     ask_agent(words, name)
 }
 
-pub(in crate::check) enum OnWork<'a> {
+pub(crate) enum OnWork<'a> {
     /// The cluster has these nodes, and not the one that was asked for.
     NoSuchNode(&'a NodeName, &'a [&'a NodeName]),
     NoTarget,

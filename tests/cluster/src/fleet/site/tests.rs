@@ -7,7 +7,7 @@ use health::cluster::ConnectionState;
 use health::cluster::{self, Cluster, HeldFact, Now};
 use judge::check::{self, Action, Answer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::maintenance::Maintenances;
+use judge::maintenance::record::Maintenances;
 use judge::rule::{self, Urgency};
 use judge::scene::{Scene, Thresholds};
 

@@ -302,7 +302,7 @@ fn any_vlan_of_a_node_can_be_simulated() {
 #[test]
 fn node_is_not_back_until_its_paths_are() {
     let mut fixture = trunk(LACP);
-    let before = crate::check::recovery::before(&fixture.scene(), &name("pve-03"));
+    let before = crate::maintenance::recovery::before(&fixture.scene(), &name("pve-03"));
     let gateway = Element::Need(name("pve-03"), health::element::purpose::Purpose::Gateway);
     assert!(before.serving.contains(&gateway));
     fixture.edit("pve-03", |report| {
@@ -311,7 +311,7 @@ fn node_is_not_back_until_its_paths_are() {
             .retain(|it| it.destination.prefix_len() > 0)
     });
     assert!(
-        !crate::check::recovery::before(&fixture.scene(), &name("pve-03"))
+        !crate::maintenance::recovery::before(&fixture.scene(), &name("pve-03"))
             .serving
             .contains(&gateway)
     );

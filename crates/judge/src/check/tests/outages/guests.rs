@@ -4,8 +4,8 @@ use super::super::guests::{
     VM, datacenter, edit_ha, ha_guest, migrating, plain_guest, rules, told,
 };
 use super::super::*;
-use crate::check::recovery::{Reboot, missing};
-use crate::maintenance::Maintenance;
+use crate::maintenance::record::Maintenance;
+use crate::maintenance::recovery::{Reboot, missing};
 use crate::maintenance::testing::held;
 use crate::testing::network::{self as network, STOCK, layout, link, stock};
 use expect_test::expect;

@@ -8,7 +8,7 @@ use super::ceph::{Ceph, CephSays};
 use super::fault::Injury;
 use super::situation::{Collector, Device, Question, Rules, Situation};
 use crate::check::Action;
-use crate::maintenance::MaintenanceState;
+use crate::maintenance::record::MaintenanceState;
 use facts::proxmox::ha::ServiceState;
 use facts::proxmox::ha_config::ShutdownPolicy;
 use facts::proxmox::tasks::TaskKind;

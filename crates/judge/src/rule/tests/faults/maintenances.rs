@@ -5,8 +5,8 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 
 use crate::finding::Finding;
+use crate::maintenance::record::{MaintenanceState, MaintenanceStep, Maintenances};
 use crate::maintenance::testing::{granted, step, take, take_switch};
-use crate::maintenance::{MaintenanceState, MaintenanceStep, Maintenances};
 use crate::rule;
 use crate::rule::RuleId;
 use crate::rule::names::*;

@@ -13,7 +13,7 @@ use health::state::{CephCounts, Health};
 
 use super::inventory::{cards, match_cards};
 use super::{guests, is_member};
-use crate::maintenance::HealthBefore;
+use crate::maintenance::record::HealthBefore;
 use crate::request::Action;
 use crate::scene::Scene;
 

@@ -1,10 +1,8 @@
 //! Decides requests about an existing maintenance: end it, break it, add a note.
 
-use super::outcome::RequestOutcome;
-use super::verdict::Reason;
-use super::words::OnWork;
-use crate::check::recovery::{Reboot, has_rebooted, missing};
-use crate::maintenance::{MAX_NOTES, Maintenance, MaintenanceState, Maintenances};
+use super::recovery::{Reboot, missing};
+use crate::check::{OnWork, Reason, RequestOutcome, has_rebooted};
+use crate::maintenance::record::{MAX_NOTES, Maintenance, MaintenanceState, Maintenances};
 use crate::request::kind::ReasonKind;
 use crate::scene::Scene;
 use facts::name::NodeName;

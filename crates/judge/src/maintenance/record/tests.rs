@@ -1,7 +1,7 @@
-use super::testing::granted;
 use super::*;
 use crate::check;
 use crate::finding::Acceptance;
+use crate::maintenance::testing::{granted, no_go};
 use crate::testing::{ClusterFixture, name};
 
 /// A marker in every name, reason and note in these tests, to detect where personal data ends up.
@@ -42,7 +42,7 @@ fn people_and_rest(steps: &[&MaintenanceStep], is_forced: bool) -> (String, Stri
     };
     grant.owner = format!("quorate://all/operator/{PRIVATE}-owner");
     grant.reason = format!("{PRIVATE}-reason");
-    grant.overrode = super::testing::no_go("NO-GO").filter(|_| is_forced);
+    grant.overrode = no_go("NO-GO").filter(|_| is_forced);
     let mut maintenances = Maintenances::default();
     maintenances.apply(&first);
     for step in steps {

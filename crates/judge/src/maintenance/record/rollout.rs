@@ -1,5 +1,5 @@
 //! The stored part of a rollout: its nodes, and which of them are finished. It is saved with the
-//! maintenances. [`crate::work::rollout`] derives everything else from the facts.
+//! maintenances. [`crate::maintenance::rollout`] derives everything else from the facts.
 
 use serde::{Deserialize, Serialize};
 

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::first_moves;
 use super::progress::{NodeProgress, Progress, Status};
 use crate::advice::COLLECTOR_INSIDE;
-use crate::check::recovery::is_member;
 use crate::finding::Finding;
 use crate::forecast::placement::{
     Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer, Unproven,
 };
-use crate::maintenance::canary::kernels;
+use crate::maintenance::record::canary::kernels;
+use crate::maintenance::recovery::is_member;
 use crate::request::{Action, Request};
 use crate::scene::Scene;
 use facts::name::NodeName;

@@ -1,6 +1,6 @@
 //! The work that a node's facts show: waiting updates, and a kernel that it has not booted.
 
-use crate::maintenance::canary::kernels;
+use crate::maintenance::record::canary::kernels;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;

@@ -9,7 +9,8 @@ mod switch;
 
 use serde::{Deserialize, Serialize};
 
-use crate::maintenance::{HealthBefore, Maintenance, MaintenanceState};
+use crate::check::has_rebooted;
+use crate::maintenance::record::{HealthBefore, Maintenance, MaintenanceState};
 use crate::request::Action;
 use crate::scene::Scene;
 use elements::Recovery;
@@ -65,30 +66,6 @@ pub(crate) fn is_member(scene: &Scene<'_>, name: &NodeName) -> Option<bool> {
 pub(crate) fn is_removed(scene: &Scene<'_>, name: &NodeName) -> bool {
     let quorate: Vec<FreshNode<'_>> = scene.nodes().filter(|node| is_quorate(node)).collect();
     nodelist(&quorate).is_some_and(|(_, conf)| id_of(conf, name).is_none())
-}
-
-/// Whether the node's boot id has changed since the maintenance was taken. `false` if unknown.
-pub(crate) fn has_rebooted(scene: &Scene<'_>, maintenance: &Maintenance, name: &NodeName) -> bool {
-    let (Some(before), Some(node)) = (maintenance.grant.before.get(name), scene.node(name)) else {
-        return false;
-    };
-
-    let (old, new) = (&before.boot_id, &node.node.seen.boot_id);
-    !old.is_empty() && !new.is_empty() && new != old
-}
-
-/// Whether the nodes are up, and the maintenance still allows taking them down. An upgrade can restart
-/// corosync, which does not use up the maintenance: its reboot is still to come.
-pub(crate) fn is_unused(scene: &Scene<'_>, maintenance: &Maintenance) -> bool {
-    let mut nodes = maintenance.grant.nodes.iter();
-    let awaits_reboot = maintenance.grant.action == Action::Upgrade
-        && matches!(
-            maintenance.state,
-            MaintenanceState::Back | MaintenanceState::Settled
-        )
-        && maintenance.grant.switch.is_none()
-        && !nodes.any(|node| has_rebooted(scene, maintenance, node));
-    maintenance.state == MaintenanceState::Granted || awaits_reboot
 }
 
 /// Whether ending the maintenance requires a reboot.

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::progress::{Progress, Status, ending, why_unfinished};
-use crate::check::recovery::has_rebooted;
-use crate::check::{self, Action, ReasonKind, Request};
+use crate::check::{self, Action, ReasonKind, Request, has_rebooted};
 use crate::finding::Finding;
-use crate::maintenance::Maintenances;
-use crate::maintenance::rollout::{Announcement, Finish, Rollout, RolloutStep};
+use crate::maintenance::record::Maintenances;
+use crate::maintenance::record::rollout::{Announcement, Finish, Rollout, RolloutStep};
 use crate::scene::Scene;
 use facts::name::NodeName;
 use health::words::News;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::work::Work;
-use crate::check::recovery::{Reboot, is_member, missing};
 use crate::check::{Answer, ReasonKind, Verdict};
 use crate::finding::{Finding, Severity};
-use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode};
-use crate::maintenance::{MaintenanceState, Maintenances};
+use crate::maintenance::record::rollout::{Decision, Finish, Rollout, RolloutNode};
+use crate::maintenance::record::{MaintenanceState, Maintenances};
+use crate::maintenance::recovery::{Reboot, is_member, missing};
 use crate::rule::names::NETWORK_UNPROVEN;
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;

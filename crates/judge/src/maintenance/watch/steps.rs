@@ -2,14 +2,14 @@
 //! restart resets the timers here, which can end a maintenance later but never sooner.
 
 use super::canary::CanaryWatch;
-use crate::check;
-use crate::check::recovery::{Reboot, has_rebooted, is_member, is_removed, is_unused, missing};
+use crate::check::{self, has_rebooted, is_unused};
 use crate::finding::Finding;
-use crate::maintenance::{
+use crate::maintenance::record::{
     Maintenance, MaintenanceState, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
 };
+use crate::maintenance::recovery::{Reboot, is_member, is_removed, missing};
+use crate::maintenance::rollout::RolloutWatch;
 use crate::scene::Scene;
-use crate::work::rollout::RolloutWatch;
 
 /// The time for which a blocking reason must last before the maintenance is withdrawn. Nodes report one
 /// event at different moments.

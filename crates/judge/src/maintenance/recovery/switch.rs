@@ -1,6 +1,6 @@
 //! A switch in maintenance: the node ports that are plugged into it, and their link state.
 
-use crate::maintenance::ReservedSwitch;
+use crate::maintenance::record::ReservedSwitch;
 use crate::scene::Scene;
 use facts::report::Facts as _;
 use health::world::port::Signal;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::maintenance::canary::{is_installed_since_boot, kernels};
-use crate::maintenance::{CardState, Inventory};
+use crate::maintenance::record::canary::{is_installed_since_boot, kernels};
+use crate::maintenance::record::{CardState, Inventory};
 use facts::name::IfaceName;
 use facts::proof::last_working::own_mac;
 use facts::report::Facts as _;

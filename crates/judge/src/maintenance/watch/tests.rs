@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use expect_test::expect;
 
 use super::*;
+use crate::maintenance::record::*;
 use crate::maintenance::testing::{granted, step, take, take_switch};
-use crate::maintenance::*;
 use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::rule;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::recovery::{differences, regression};
-use crate::maintenance::{
+use crate::maintenance::record::{
     Maintenance, MaintenanceState, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
 };
+use crate::maintenance::recovery::{differences, regression};
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
 
