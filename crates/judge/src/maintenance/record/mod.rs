@@ -134,78 +134,7 @@ pub enum MaintenanceStep {
     Rollout(RolloutStep),
 }
 
-/// The state machine, as (state, step, next state). Other steps do not change the state.
-const TABLE: &[(MaintenanceState, &str, MaintenanceState)] = &[
-    (
-        MaintenanceState::Granted,
-        "withdrawn",
-        MaintenanceState::Withdrawn,
-    ),
-    (
-        MaintenanceState::Granted,
-        "departed",
-        MaintenanceState::Departed,
-    ),
-    (MaintenanceState::Granted, "ended", MaintenanceState::Ended),
-    (
-        MaintenanceState::Granted,
-        "broken",
-        MaintenanceState::Broken,
-    ),
-    (
-        MaintenanceState::Withdrawn,
-        "departed",
-        MaintenanceState::Departed,
-    ),
-    (
-        MaintenanceState::Withdrawn,
-        "ended",
-        MaintenanceState::Ended,
-    ),
-    (
-        MaintenanceState::Withdrawn,
-        "broken",
-        MaintenanceState::Broken,
-    ),
-    (MaintenanceState::Departed, "back", MaintenanceState::Back),
-    (MaintenanceState::Departed, "ended", MaintenanceState::Ended),
-    (
-        MaintenanceState::Departed,
-        "broken",
-        MaintenanceState::Broken,
-    ),
-    (
-        MaintenanceState::Back,
-        "withdrawn",
-        MaintenanceState::Withdrawn,
-    ),
-    (
-        MaintenanceState::Back,
-        "departed",
-        MaintenanceState::Departed,
-    ),
-    (MaintenanceState::Back, "settled", MaintenanceState::Settled),
-    (MaintenanceState::Back, "ended", MaintenanceState::Ended),
-    (MaintenanceState::Back, "broken", MaintenanceState::Broken),
-    (
-        MaintenanceState::Settled,
-        "withdrawn",
-        MaintenanceState::Withdrawn,
-    ),
-    (
-        MaintenanceState::Settled,
-        "departed",
-        MaintenanceState::Departed,
-    ),
-    (MaintenanceState::Settled, "back", MaintenanceState::Back),
-    (MaintenanceState::Settled, "ended", MaintenanceState::Ended),
-    (
-        MaintenanceState::Settled,
-        "broken",
-        MaintenanceState::Broken,
-    ),
-];
-
+#[cfg(any(test, feature = "testing"))]
 impl MaintenanceStep {
     pub fn name(&self) -> &'static str {
         match self {
@@ -227,10 +156,17 @@ impl MaintenanceStep {
 
 /// The state after `step`, or `None` if the step does not apply to `from`.
 fn next_state(from: MaintenanceState, step: &MaintenanceStep) -> Option<MaintenanceState> {
-    let row = TABLE
-        .iter()
-        .find(|(state, name, _)| *state == from && *name == step.name());
-    row.map(|(_, _, to)| *to)
+    use MaintenanceState::{Back, Broken, Departed, Ended, Granted, Settled, Withdrawn};
+    match (from, step) {
+        (Ended | Broken, _) => None,
+        (_, MaintenanceStep::Ended { .. }) => Some(Ended),
+        (_, MaintenanceStep::Broken { .. }) => Some(Broken),
+        (Granted | Back | Settled, MaintenanceStep::Withdrawn { .. }) => Some(Withdrawn),
+        (Granted | Withdrawn | Back | Settled, MaintenanceStep::Departed) => Some(Departed),
+        (Departed | Settled, MaintenanceStep::Back) => Some(Back),
+        (Back, MaintenanceStep::Settled) => Some(Settled),
+        _ => None,
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
