@@ -142,16 +142,6 @@ pub(crate) fn rollout_message(
         ));
     }
 
-    let mut commands = Vec::new();
-    for step in rollout::commands(&scene, &known.view.found, &progress) {
-        commands.push(v1::RolloutCommand {
-            purpose: step.purpose,
-            node: step.node.map(|node| node.to_string()),
-            command: step.command.to_string(),
-            undo: step.undo.to_string(),
-        });
-    }
-
     let next = progress.next();
     let verdict = next.and_then(|node| verdicts.get(&node.name));
     let mut message = v1::Rollout {
@@ -160,7 +150,6 @@ pub(crate) fn rollout_message(
         nodes,
         next: next.map(|node| node.name.to_string()),
         verdict: verdict.cloned().map(IntoMessage::into_message),
-        commands,
         ..v1::Rollout::default()
     };
 
@@ -279,7 +268,7 @@ fn node_message(
         state: state.into(),
         detail: node.detail.clone(),
         updates: updates.map(|count| u32::try_from(count).unwrap_or(u32::MAX)),
-        needs_reboot: node.work.needs_reboot,
+        needs_reboot: node.needs_reboot,
         hosts_collector: node.hosts_collector,
         obstacles: verdict
             .map(|verdict| obstacles(verdict, maintenances))

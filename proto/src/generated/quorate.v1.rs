@@ -1694,9 +1694,6 @@ pub struct Rollout {
     /// The verdict on upgrading `next`. Set only if that node is waiting. It is not saved.
     #[prost(message, optional, tag = "9")]
     pub verdict: ::core::option::Option<Verdict>,
-    /// The commands that update `next`, in order.
-    #[prost(message, repeated, tag = "10")]
-    pub commands: ::prost::alloc::vec::Vec<RolloutCommand>,
     /// How the previous rollout ended, in one sentence. Only set for a plan.
     #[prost(string, tag = "11")]
     pub previous: ::prost::alloc::string::String,
@@ -1721,9 +1718,9 @@ pub struct RolloutNode {
     /// The number of packages with a newer version. Not set if the node does not report it.
     #[prost(uint32, optional, tag = "4")]
     pub updates: ::core::option::Option<u32>,
-    /// Whether the next boot starts another kernel. Not set if that is unknown.
-    #[prost(bool, optional, tag = "5")]
-    pub needs_reboot: ::core::option::Option<bool>,
+    /// Whether only a reboot can finish it: its next kernel or microcode is new or unknown, or a reboot was asked for.
+    #[prost(bool, tag = "5")]
+    pub needs_reboot: bool,
     #[prost(bool, tag = "6")]
     pub hosts_collector: bool,
     /// What speaks against upgrading this node now, the most serious first. Only for waiting nodes. During a
@@ -1776,21 +1773,6 @@ pub struct RolloutGuest {
     /// Whether it tries its own node in that way after the reboot, before the other guests return.
     #[prost(bool, tag = "10")]
     pub returns_first: bool,
-}
-/// A command for a person to copy. Quorate never runs it.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RolloutCommand {
-    #[prost(string, tag = "1")]
-    pub purpose: ::prost::alloc::string::String,
-    /// The node on which it runs. Not set for the operator's own machine.
-    #[prost(string, optional, tag = "2")]
-    pub node: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(string, tag = "3")]
-    pub command: ::prost::alloc::string::String,
-    /// The command that reverts it, for the same machine. Empty if there is none.
-    #[prost(string, tag = "4")]
-    pub undo: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeRolloutRequest {

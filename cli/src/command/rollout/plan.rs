@@ -27,7 +27,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     text += &render_later_obstacles(rollout, width);
 
     if let Some(verdict) = &rollout.verdict {
-        // The commands below check again.
+        // The run checks again before each step.
         let verdict = v1::Verdict {
             valid_ms: 0,
             ..verdict.clone()
@@ -36,19 +36,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         text += &verdict::render(&verdict, false, width);
     }
 
-    if let Some(next) = rollout.next_node()
-        && !next.guests.is_empty()
-    {
-        let heading = format!("Guests of {}, if nobody moves them:", next.name);
-        text += "\n";
-        text += &styled(PLAIN, &heading, 2, width);
-        for guest in &next.guests {
-            let line = format!("  {} {}", guest.label, guest.sentence);
-            text += &styled(PLAIN, &line, 4, width);
-        }
-    }
-
-    text + &render_commands(rollout)
+    text
 }
 
 /// Formats the reasons that will block the nodes after the next one, with their remedies.
@@ -101,41 +89,6 @@ fn render_node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
     text
 }
 
-/// Formats the numbered commands that update the next node. They are never wrapped, so that they
-/// can be copied.
-fn render_commands(rollout: &v1::Rollout) -> String {
-    if rollout.commands.is_empty() {
-        return String::new();
-    }
-
-    let is_held_back = rollout
-        .verdict
-        .as_ref()
-        .is_some_and(|verdict| !verdict::allows_action(verdict));
-    let when = if is_held_back {
-        ", once the verdict allows it"
-    } else {
-        ""
-    };
-
-    let mut lines = vec![
-        String::new(),
-        format!("To update {}{when}:", rollout.next()),
-    ];
-    for (number, step) in (1..).zip(&rollout.commands) {
-        match &step.node {
-            Some(node) => lines.push(format!("  {number}. On {node}: {}", step.purpose)),
-            None => lines.push(format!("  {number}. {}", step.purpose)),
-        }
-        lines.push(format!("       {}", step.command));
-        if !step.undo.is_empty() {
-            lines.push(format!("       # to undo: {}", step.undo));
-        }
-    }
-
-    terminal::wrap_all(&lines, 0, None)
-}
-
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
@@ -154,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_obstacle_is_shown_once_before_the_commands() {
+    fn shared_obstacle_is_shown_once() {
         let obstacle = v1::Reason {
             headline: "storage nfs is not active".to_owned(),
             ..v1::Reason::default()
@@ -171,12 +124,6 @@ mod tests {
             summary: "3 nodes to update, next a".to_owned(),
             nodes: vec![node("a", &[]), node("c", &obstacles), node("b", &obstacles)],
             next: Some("a".to_owned()),
-            commands: vec![v1::RolloutCommand {
-                purpose: "Keep Ceph from moving data".to_owned(),
-                node: Some("a".to_owned()),
-                command: "ceph osd set noout".to_owned(),
-                undo: "ceph osd unset noout".to_owned(),
-            }],
             ..v1::Rollout::default()
         };
         let text = anstream::adapter::strip_str(&render(&rollout, None)).to_string();
@@ -189,11 +136,6 @@ mod tests {
 
             In the way of later nodes:
               b, c: storage nfs is not active
-
-            To update a:
-              1. On a: Keep Ceph from moving data
-                   ceph osd set noout
-                   # to undo: ceph osd unset noout
         "#]]
         .assert_eq(&text);
     }

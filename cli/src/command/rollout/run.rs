@@ -271,10 +271,7 @@ impl<'a> Runner<'a> {
             }
         }
 
-        // This run replaces the manual steps.
-        let mut shown = rollout.clone();
-        shown.commands.clear();
-        print_to_stderr(&plan::render(&shown, terminal::width()));
+        print_to_stderr(&plan::render(rollout, terminal::width()));
         print_lines(&[describe_run(self.options, &automatic), advice].concat());
 
         if !self.options.yes {

@@ -43,6 +43,8 @@ pub const RELEVANT_PACKAGES: &[&str] = &[
     "proxmox-boot-tool",
     "proxmox-network-interface-pinning",
     "pve-firmware",
+    "intel-microcode",
+    "amd64-microcode",
     "grub-*",
     "shim-signed",
     "initramfs-tools",

@@ -457,12 +457,6 @@ pub(crate) fn rollout(sample: &Sample) -> v1::Rollout {
         began_unix_ms: ago(900),
         nodes: names.iter().enumerate().map(node).collect(),
         next: names.get(1).map(|name| (*name).to_owned()),
-        commands: vec![v1::RolloutCommand {
-            purpose: "Keep Ceph from moving data".to_owned(),
-            node: None,
-            command: "ceph osd set noout".to_owned(),
-            undo: "ceph osd unset noout".to_owned(),
-        }],
         ..v1::Rollout::default()
     }
 }

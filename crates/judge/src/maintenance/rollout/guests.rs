@@ -1,15 +1,12 @@
-//! Where a node's guests can go, and the commands with which a person updates the node.
+//! Where a node's guests can go while it is updated.
 
 use std::collections::BTreeSet;
 
 use super::first_moves;
-use super::progress::{NodeProgress, Progress, Status};
-use crate::advice::COLLECTOR_INSIDE;
-use crate::finding::Finding;
+use super::progress::Progress;
 use crate::forecast::placement::{
     Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer, Unproven,
 };
-use crate::maintenance::record::canary::kernels;
 use crate::maintenance::recovery::is_member;
 use crate::request::{Action, Request};
 use crate::scene::Scene;
@@ -17,8 +14,6 @@ use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::proxmox::ceph::DaemonKind;
 use facts::report::Facts as _;
-use facts::shell;
-use facts::text::shell_command::ShellCommand;
 use health::cluster::FreshNode;
 
 /// A running guest of a node that is about to be updated.
@@ -161,177 +156,4 @@ pub fn has_osds(node: &FreshNode<'_>) -> bool {
         .into_iter()
         .flat_map(|ceph| ceph.daemons.iter().flatten());
     daemons.any(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()))
-}
-
-/// A command for a person to copy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Command {
-    pub purpose: String,
-    /// The node on which it runs. `None` for the operator's own machine.
-    pub node: Option<NodeName>,
-    pub command: ShellCommand,
-    /// The command that reverts it, on the same machine. Can be empty.
-    pub undo: ShellCommand,
-}
-
-impl Command {
-    fn new(purpose: &str, command: ShellCommand, undo: ShellCommand) -> Self {
-        Self {
-            purpose: purpose.to_owned(),
-            node: None,
-            command,
-            undo,
-        }
-    }
-
-    fn on_node(self, node: &NodeName) -> Self {
-        let node = Some(node.clone());
-        Self { node, ..self }
-    }
-}
-
-/// Returns the commands that update the next node, in order.
-pub fn commands(scene: &Scene<'_>, found: &[Finding], progress: &Progress<'_>) -> Vec<Command> {
-    let Some(next) = progress
-        .next()
-        .filter(|next| !matches!(next.status, Status::Recovering | Status::Empty))
-    else {
-        return Vec::new();
-    };
-    let Some(node) = scene.node(&next.name) else {
-        return Vec::new();
-    };
-
-    let name = &next.name;
-    let mut all = Vec::new();
-    if progress.rollout.is_none() {
-        let undo = shell!("quorate rollout cancel --reason TEXT");
-        all.push(Command::new(
-            "Track the progress",
-            shell!("quorate rollout start"),
-            undo,
-        ));
-    }
-    if next.status == Status::Waiting {
-        all.extend(accept_collector_command(scene, found, next));
-        all.push(Command::new(
-            "Reserve the node",
-            shell!(
-                "quorate maintenance begin {} --action upgrade --reason updates",
-                name
-            ),
-            shell!("quorate maintenance end {} --not-rebooted", name),
-        ));
-    }
-
-    // These stay in the list after the guests have left, so that their ends are not forgotten.
-    let settings = temporary_settings(&node);
-    all.extend(settings.iter().map(|(command, _)| command.clone()));
-    all.extend(
-        guests(scene, progress, name)
-            .iter()
-            .filter_map(migration_command),
-    );
-    all.extend(upgrade_commands(next, &node));
-    for (setting, purpose) in settings.into_iter().rev() {
-        all.push(Command::new(purpose, setting.undo, setting.command).on_node(name));
-    }
-    all
-}
-
-/// Returns the commands whose effect must end after the update, each with the purpose of its end.
-fn temporary_settings(node: &FreshNode<'_>) -> Vec<(Command, &'static str)> {
-    let name = node.name();
-    let mut settings = Vec::new();
-    if node.ha().is_some_and(|ha| ha.has_services()) {
-        let ha = |verb: &str| shell!("ha-manager crm-command node-maintenance {} {}", verb, name);
-        let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
-        settings.push((command.on_node(name), "Let the HA guests return"));
-    }
-    if has_osds(node) {
-        let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
-        let command = Command::new("Keep Ceph from moving data", set, unset);
-        settings.push((
-            command.on_node(name),
-            "When the OSDs are up, let Ceph repair again",
-        ));
-    }
-    settings
-}
-
-/// Returns the command that accepts the collector's downtime, if the next node hosts it and that is
-/// not accepted yet.
-fn accept_collector_command(
-    scene: &Scene<'_>,
-    found: &[Finding],
-    next: &NodeProgress,
-) -> Option<Command> {
-    let inside = found.iter().find(|found| found.rule == COLLECTOR_INSIDE)?;
-    if !next.hosts_collector || inside.accepted_at(scene.now.unix_ms).is_some() {
-        return None;
-    }
-
-    let accept = shell!("quorate mute {}", inside.problem?);
-    Some(Command::new(
-        "Unless you move the collector, do without alerts during the reboot",
-        accept.clone().words("--accept --for 1d --reason updates"),
-        accept.words("--end"),
-    ))
-}
-
-/// Returns the command that moves a guest without HA to a node where it certainly fits.
-fn migration_command(guest: &PlannedGuest) -> Option<Command> {
-    let Destinations { nodes, obstacle } = &guest.destinations;
-    if guest.outcome.has_ha || obstacle.is_some() {
-        return None;
-    }
-
-    let to = nodes.first()?;
-    let (id, from) = (&guest.outcome.id, &guest.outcome.guest.node);
-    let (kind, number) = id.split_once(':')?;
-    // The undo passes through two shells, so one level of quotes would not be enough.
-    let number: u32 = number.parse().ok()?;
-
-    let (purpose, program, options) = match kind {
-        "ct" => (
-            format!("Migrate CT {number} to {to}, which restarts it"),
-            shell!("pct migrate {}", number),
-            "--restart",
-        ),
-        _ => (
-            format!("Migrate VM {number} to {to}"),
-            shell!("qm migrate {}", number),
-            "--online --with-local-disks",
-        ),
-    };
-
-    let command = Command::new(
-        &purpose,
-        program.clone().arg(to).words(options),
-        shell!("ssh {}", to)
-            .append(&program)
-            .arg(from)
-            .words(options),
-    );
-    Some(command.on_node(from))
-}
-
-fn upgrade_commands(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
-    let name = &next.name;
-    let mut all = Vec::new();
-    if next.work.updates != Some(0) {
-        let command = Command::new(
-            "Install the updates",
-            shell!("apt update && apt dist-upgrade"),
-            ShellCommand::default(),
-        );
-        all.push(command.on_node(name));
-    }
-
-    let undo = kernels(node)
-        .map(|kernels| shell!("proxmox-boot-tool kernel pin {} && reboot", kernels.running));
-    let check = shell!("quorate check {} --action upgrade", name);
-    all.push(Command::new("Check again", check, ShellCommand::default()));
-    all.push(Command::new("Reboot", shell!("reboot"), undo.unwrap_or_default()).on_node(name));
-    all
 }

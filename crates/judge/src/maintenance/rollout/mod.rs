@@ -13,8 +13,8 @@ mod watch;
 mod work;
 
 pub use first_moves::{Arrival, arrival};
-pub use guests::{Command, PlannedGuest, commands, guests, has_osds};
+pub use guests::{PlannedGuest, guests, has_osds};
 pub use progress::{NodeProgress, Progress, Status, ending};
 pub use request::{RolloutChange, RolloutRequest, decide};
 pub(crate) use watch::RolloutWatch;
-pub use work::Work;
+pub use work::{MICROCODE_PACKAGES, Work};

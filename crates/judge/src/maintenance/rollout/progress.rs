@@ -42,6 +42,8 @@ pub struct NodeProgress {
     /// What the node needs or waits for. For a skipped node it names a person.
     pub detail: String,
     pub work: Work,
+    /// Whether only a reboot can finish the node, as far as that is known before its upgrade.
+    pub needs_reboot: bool,
     pub hosts_collector: bool,
 }
 
@@ -84,7 +86,12 @@ impl<'a> Progress<'a> {
                 }
                 None => (Status::Waiting, work.sentence.clone()),
             };
+            let is_reboot_due = match (member, &node) {
+                (Some(member), Some(node)) => owes_reboot(member, node, &work),
+                _ => !work.is_known(),
+            };
             nodes.push(NodeProgress {
+                needs_reboot: is_reboot_due || work.needs_reboot == Some(true),
                 hosts_collector: collector.contains(&name),
                 name,
                 status,
@@ -264,14 +271,13 @@ pub(super) fn why_unfinished(
         return Some((Status::Waiting, work.sentence));
     }
 
-    // Where the facts cannot show the work, a reboot has to.
-    let has_rebooted = node.node.seen.boot_id != member.boot_id;
-    if (member.must_reboot || !work.is_known()) && !has_rebooted {
+    if owes_reboot(member, &node, &work) {
         let detail = "has not rebooted since the rollout began";
         return Some((Status::Waiting, detail.to_owned()));
     }
 
     // The next node would get the upgrade that did this.
+    let has_rebooted = node.node.seen.boot_id != member.boot_id;
     for finding in found {
         if finding.subject.nodes() == [&member.name] && endangers_boot(scene, finding, has_rebooted)
         {
@@ -287,10 +293,16 @@ pub(super) fn why_unfinished(
         return recovering(&problem);
     }
 
-    let detail = "`quorate rollout run --evacuate` brings its guests back";
+    let detail = "`quorate rollout run` brings its guests back";
     member
         .is_evacuated
         .then(|| (Status::Empty, detail.to_owned()))
+}
+
+/// Whether the node has yet to reboot although it shows no new kernel: a reboot was asked for, or its
+/// facts cannot show the work.
+fn owes_reboot(member: &RolloutNode, node: &FreshNode<'_>, work: &Work) -> bool {
+    (member.must_reboot || !work.is_known()) && node.node.seen.boot_id == member.boot_id
 }
 
 /// Whether the finding says that the node would not come back, or names a boot risk that neither a

@@ -1,4 +1,4 @@
-//! Tests of a rollout's progress, its canary and its commands.
+//! Tests of a rollout's progress, its canary and its guests.
 
 use expect_test::expect;
 use health::element::Element;
@@ -531,12 +531,13 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
 }
 
 /// Lets the node boot at second 1000, and install udev at `installed_s`.
-fn install_udev(site: &mut Site, node: &str, version: &str, installed_s: i64) {
+/// Installs a package on a node that has booted at second 1,000.
+fn install_at(site: &mut Site, node: &str, package: &str, installed_s: i64) {
     site.fixture.edit(node, |report| {
         let at = |second| jiff::Timestamp::from_second(second).unwrap();
-        install(report, "udev", version);
+        install(report, package, "257.7-1");
         value(&mut report.power).booted_at = Some(at(1_000));
-        value(&mut report.packages).installed_at = [("udev".to_owned(), at(installed_s))].into();
+        value(&mut report.packages).installed_at = [(package.to_owned(), at(installed_s))].into();
     });
 }
 
@@ -544,8 +545,8 @@ fn install_udev(site: &mut Site, node: &str, version: &str, installed_s: i64) {
 fn package_from_outside_a_maintenance_is_suspected_at_its_first_boot() {
     for (installed_s, blocks) in [(999, false), (1_001, true)] {
         let mut site = Site::new();
-        install_udev(&mut site, "pve-01", "257.7-1", installed_s);
-        install_udev(&mut site, "pve-02", "257.7-1", installed_s);
+        install_at(&mut site, "pve-01", "udev", installed_s);
+        install_at(&mut site, "pve-02", "udev", installed_s);
         take(&mut site.fixture, "pve-01");
         site.wait(0);
         site.fixture.reboot("pve-01").edit("pve-01", rename);
@@ -557,7 +558,7 @@ fn package_from_outside_a_maintenance_is_suspected_at_its_first_boot() {
 #[test]
 fn package_blocks_until_the_node_has_booted_with_it() {
     let mut site = Site::new();
-    install_udev(&mut site, "pve-01", "257.7-1", 1_001);
+    install_at(&mut site, "pve-01", "udev", 1_001);
     take(&mut site.fixture, "pve-01");
     site.wait(0);
     site.fixture.reboot("pve-01").edit("pve-01", rename);
@@ -793,6 +794,24 @@ fn open_rollout_can_be_made_to_wait_for_reboots() {
 }
 
 #[test]
+fn only_a_new_kernel_or_microcode_needs_a_reboot() {
+    let mut site = Site::new();
+    site.ask(RolloutChange::Start, &["pve-01", "pve-02", "pve-03"]);
+    site.fixture.edit_all(|_, report| {
+        value(&mut report.packages).updates = Some(Default::default());
+    });
+    install_at(&mut site, "pve-01", "udev", 1_001);
+    install_at(&mut site, "pve-02", "intel-microcode", 1_001);
+    site.install("pve-03");
+    site.wait(30);
+
+    let nodes = site.progress().nodes;
+    let states = Vec::from_iter(nodes[..3].iter().map(|it| (it.status, it.needs_reboot)));
+    let waiting = (Status::Waiting, true);
+    assert_eq!(states, [(Status::Done, false), waiting, waiting]);
+}
+
+#[test]
 fn errors_and_speeds_are_only_notes() {
     let mut site = Site::new();
     site.update("pve-01", |report| {
@@ -822,21 +841,10 @@ fn guest_without_ha_moves_to_an_updated_node_if_it_can() {
     );
     site.update("pve-08", |_| ());
     site.wait(30);
-    let listed = |site: &Site| {
-        let all = commands(
-            &site.fixture.scene(),
-            &site.fixture.problems(),
-            &site.progress(),
-        );
-        Vec::from_iter(all.into_iter().map(|step| step.command.to_string())).join("\n")
-    };
-    expect![[r#"
-        quorate maintenance begin pve-01 --action upgrade --reason updates
-        qm migrate 100 pve-08 --online --with-local-disks
-        apt update && apt dist-upgrade
-        quorate check pve-01 --action upgrade
-        reboot"#]]
-    .assert_eq(&listed(&site));
+    let first =
+        |site: &Site| guests(&site.fixture.scene(), &site.progress(), &name("pve-01")).remove(0);
+    assert!(first(&site).can_move());
+    assert_eq!(first(&site).destinations.nodes[0], name("pve-08"));
     site.fixture.edit("pve-01", |report| {
         let config = value(&mut report.guests).here[0].config.as_mut().unwrap();
         config.passthrough.push(Passthrough {
@@ -845,27 +853,18 @@ fn guest_without_ha_moves_to_an_updated_node_if_it_can() {
             device: Some("0000:01:00.0".to_owned()),
         });
     });
-    assert!(!listed(&site).contains("qm migrate"));
-    let guests = guests(&site.fixture.scene(), &site.progress(), &name("pve-01"));
-    assert!(guests[0].destinations.nodes.is_empty());
+    assert!(!first(&site).can_move());
+    assert!(first(&site).destinations.nodes.is_empty());
 }
 
 #[test]
-fn commands_for_the_collectors_node_begin_with_its_acceptance() {
+fn collectors_node_comes_last() {
     let mut site = Site::new();
     site.fixture.site.dependencies = vec![Dependency {
         service: SharedService::Collector,
         on: ServicePlace::Node(name("pve-01")),
     }];
     assert_eq!(site.progress().nodes[7].name, name("pve-01"));
-    site.ask(RolloutChange::Start, &["pve-01"]);
-    let all = commands(
-        &site.fixture.scene(),
-        &site.fixture.problems(),
-        &site.progress(),
-    );
-    expect!["quorate mute 4 --accept --for 1d --reason updates"]
-        .assert_eq(&all[0].command.to_string());
 }
 
 /// Only the nodes that have these guests are proven.

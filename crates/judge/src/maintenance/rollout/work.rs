@@ -1,15 +1,18 @@
-//! The work that a node's facts show: waiting updates, and a kernel that it has not booted.
+//! The work that a node's facts show: waiting updates, and a kernel or microcode that it has not booted.
 
-use crate::maintenance::record::canary::kernels;
+use crate::maintenance::record::canary::{is_installed_since_boot, kernels};
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
+
+/// Debian's microcode is loaded from the initramfs, so it takes effect only at a boot.
+pub const MICROCODE_PACKAGES: [&str; 2] = ["intel-microcode", "amd64-microcode"];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Work {
     /// The number of waiting updates. `None` if unknown.
     pub updates: Option<usize>,
-    /// Whether the next boot starts another kernel. `None` if unknown.
+    /// Whether the next boot starts another kernel or microcode. `None` if unknown.
     pub needs_reboot: Option<bool>,
     /// Whether dpkg has left a package unfinished.
     is_interrupted: bool,
@@ -47,17 +50,28 @@ impl Work {
         if is_interrupted {
             clauses.push("dpkg has not finished".to_owned());
         }
-        match boots {
-            None => clauses.push("its next kernel is unknown".to_owned()),
-            Some((running, next)) if running == next => {}
-            Some((running, next)) => {
+        let has_new_microcode = MICROCODE_PACKAGES
+            .iter()
+            .any(|package| is_installed_since_boot(node, package) == Some(true));
+        let needs_reboot = match boots {
+            Some((running, next)) if running != next => {
                 clauses.push(format!("needs a reboot from kernel {running} to {next}"));
+                Some(true)
             }
-        }
+            _ if has_new_microcode => {
+                clauses.push("needs a reboot for new microcode".to_owned());
+                Some(true)
+            }
+            Some(_) => Some(false),
+            None => {
+                clauses.push("its next kernel is unknown".to_owned());
+                None
+            }
+        };
 
         Self {
             updates: updates.map(|all| all.len()),
-            needs_reboot: boots.map(|(running, next)| running != next),
+            needs_reboot,
             is_interrupted,
             sentence: clauses.join("; "),
         }
