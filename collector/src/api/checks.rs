@@ -308,7 +308,7 @@ impl ChecksService {
         let id = verdict_id(&self.keepers, Occasion::Change, keeper.now());
         let mut answer = keeper.maintenance(ask).await.unwrap_or_else(|| {
             let sentence = "the change might not be saved".to_owned();
-            let remedy = "check with `quorate maintenance list`".to_owned();
+            let remedy = "check with `quorate maintenance`".to_owned();
             let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
             MaintenanceAnswer::unknown(to_judge.as_ref(), why)
         });

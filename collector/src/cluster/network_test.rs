@@ -142,8 +142,7 @@ impl Runner {
         let maintenances = self.keeper.view().maintenances.clone();
         if maintenances.is_none_or(|maintenances| maintenances.current().is_some()) {
             return Err(
-                "no frames are sent during a maintenance; see `quorate maintenance list`"
-                    .to_owned(),
+                "no frames are sent during a maintenance; see `quorate maintenance`".to_owned(),
             );
         }
         if ports.iter().all(|port| ready.contains(port)) {

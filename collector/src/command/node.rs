@@ -88,7 +88,7 @@ fn maintenance_warning(
         }
         Ok(_) => None,
         Err(error) => Some(format!(
-            "Cannot tell if it is in maintenance ({}): check `quorate maintenance list`",
+            "Cannot tell if it is in maintenance ({}): check `quorate maintenance`",
             error_chain(&error)
         )),
     }

@@ -117,7 +117,7 @@ mod tests {
     }
 
     /// Records the current findings as problems, and returns the unplanned shutdowns that the
-    /// maintenance list shows.
+    /// list of maintenances shows.
     fn unplanned(
         fixture: &ClusterFixture,
         watch: &mut ProblemWatch,

@@ -77,7 +77,7 @@ const ENDPOINTS: &[ApiEndpoint] = &[
     ),
     endpoint(
         "maintenance",
-        "As `quorate maintenance list --json`",
+        "As `quorate maintenance --json`",
         &[],
         "ListMaintenancesResponse",
     ),

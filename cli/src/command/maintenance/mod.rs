@@ -24,13 +24,13 @@ use crate::{exit, outcome};
 /// The kinds of targets that can be in maintenance.
 const KINDS: [ThingKind; 2] = [ThingKind::Node, ThingKind::Switch];
 
-/// Reserve a node or switch for work: one at a time in a cluster
+/// Reserve a node or switch for work; alone, show who works on what
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate maintenance begin pve-03 --reason 'new kernel' && ssh pve-03 reboot
   quorate maintenance run pve-03 -- ssh pve-03 reboot
-  quorate maintenance list
+  quorate maintenance
   quorate maintenance end pve-03
   quorate maintenance begin sw-b --reason 'new firmware' --for 30m
 
@@ -45,7 +45,7 @@ Exit codes of begin (like Nagios plugins); after the verdict it says if the node
    1  WARN: reserved, but read the warnings
    2  NO-GO: not reserved, except with --override
    3  UNKNOWN: not reserved, except with --override; or no answer
-Exit codes of end and list:
+Exit codes of end, and of the list:
    0  DONE, or listed
    2  REFUSED
    3  UNKNOWN: no collector answers, or there is no such node or switch
@@ -53,7 +53,7 @@ Wrong usage exits 64.")]
 #[command(mut_arg("json", |arg| arg.global(true)))]
 pub(crate) struct Args {
     #[command(subcommand)]
-    what: MaintenanceCommand,
+    what: Option<MaintenanceCommand>,
     #[command(flatten)]
     cluster: ClusterArg,
     #[command(flatten)]
@@ -82,8 +82,6 @@ enum MaintenanceCommand {
         #[arg(long, requires = "force")]
         reason: Option<String>,
     },
-    /// Show who works on which node, and what is not healthy yet
-    List,
 }
 
 #[derive(Debug, clap::Args)]
@@ -121,9 +119,11 @@ pub(crate) fn parse_duration_s(text: &str) -> Result<u32, String> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
-    match &args.what {
+    let Some(what) = &args.what else {
+        return answer::print(list_maintenances(args), is_json);
+    };
+    match what {
         MaintenanceCommand::Run(run) => run::run(run),
-        MaintenanceCommand::List => answer::print(list_maintenances(args), is_json),
         MaintenanceCommand::Begin(begin) => {
             answer::print_verdict_or_error(begin_maintenance(args, begin), is_json)
         }

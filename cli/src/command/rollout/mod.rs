@@ -1,9 +1,11 @@
-//! `quorate rollout`: shows, starts and changes the update of a whole cluster.
+//! `quorate rollout`: shows, runs and changes the update of a whole cluster.
 
 mod evacuation;
+mod login;
 mod own_host;
 mod plan;
 mod run;
+mod upgrade;
 
 use std::process::ExitCode;
 
@@ -15,14 +17,13 @@ use crate::outcome;
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
 
-/// Update all nodes, one at a time: the plan, the progress and the next step
+/// Update all nodes, one at a time; alone, show the plan or the progress
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate rollout
-  quorate rollout start --reason 'March updates'
+  quorate rollout run
   quorate rollout skip pve-05 --reason 'waits for a new disk'
-  quorate rollout run --reboot 'ssh {node} systemctl reboot'
 
 A node is done when it is back and healthy on the new versions.
 The rollout ends by itself after the last node.
@@ -46,18 +47,6 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum RolloutCommand {
-    /// Start to track the progress; reserves, installs and reboots nothing
-    Start {
-        /// The nodes, in your own order [default: those that need it]
-        #[arg(value_name = "NODE")]
-        nodes: Vec<String>,
-        /// The reason, shown to your colleagues
-        #[arg(long, default_value = "updates")]
-        reason: String,
-        /// Count a node as done only after a reboot, even without a new kernel
-        #[arg(long)]
-        must_reboot: bool,
-    },
     Run(run::RunArgs),
     /// Leave nodes out of the open rollout
     Skip {
@@ -77,12 +66,9 @@ enum RolloutCommand {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    use v1::RolloutChange::{Cancel, Skip, Start};
+    use v1::RolloutChange::{Cancel, Skip};
     match &args.what {
         None => show_rollout(args),
-        Some(RolloutCommand::Start { nodes, reason, .. }) => {
-            change_rollout(args, Start, nodes, reason)
-        }
         Some(RolloutCommand::Run(options)) => run::run(args, options),
         Some(RolloutCommand::Skip { nodes, reason }) => change_rollout(args, Skip, nodes, reason),
         Some(RolloutCommand::Cancel { reason }) => change_rollout(args, Cancel, &[], reason),
@@ -98,8 +84,10 @@ fn show_rollout(args: &Args) -> ExitCode {
 
     let width = terminal::width();
     let text = rollout.map(|rollout| {
-        args.output
-            .format(&rollout, || plan::render(&rollout, width))
+        args.output.format(&rollout, || match rollout.next {
+            Some(_) => plan::render(&rollout, width) + "\nTo update them: quorate rollout run\n",
+            None => plan::render(&rollout, width),
+        })
     });
     answer::print(text, args.output.json)
 }
@@ -115,13 +103,7 @@ fn change_rollout(
         change: change.into(),
         nodes: nodes.to_vec(),
         reason: reason.to_owned(),
-        must_reboot: matches!(
-            args.what,
-            Some(RolloutCommand::Start {
-                must_reboot: true,
-                ..
-            })
-        ),
+        must_reboot: false,
     };
     let client = Client::new(&args.client_args);
     let response = client.and_then(|client| client.change_rollout(&request));

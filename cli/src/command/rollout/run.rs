@@ -1,15 +1,16 @@
-//! `quorate rollout run`: guards the operator's commands on one node after the other.
+//! `quorate rollout run`: empties, upgrades, reboots and restores one node after the other.
 //!
-//! It keeps no state of its own: the collector's rollout and maintenance say where to continue. Upgrade and
-//! reboot are two maintenances. So the node must be healthy after its upgrade, and the second one gets
-//! a full verdict on what the upgrade has installed. Only `--evacuate` stores something: what it has
-//! to undo.
+//! It can be interrupted anywhere, so it keeps no state of its own: the collector's rollout and
+//! maintenance say where to continue, and the evacuation stores what it has to undo. Upgrade and reboot
+//! are two maintenances. So the node must be healthy after its upgrade, and the reboot gets a full
+//! verdict on what the upgrade has installed.
 
 mod evacuate;
 mod patience;
+mod update;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -18,64 +19,72 @@ use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::shell;
 use facts::text::error_chain;
+use judge::check::ReasonKind;
 use proto::v1::{self, GuestFate, RolloutNodeState as State};
+use views::convert::ReasonExt as _;
 
 use super::evacuation::Evacuation;
+use super::login::Ssh;
+use super::upgrade::Simulation;
 use super::{Args, own_host, plan};
 use crate::client::{Client, ClientError};
 use crate::command::action::ActionArg;
 use crate::command::maintenance::parse_duration_s;
 use crate::command::maintenance::run::{
-    self, GuardOutcome, HELD, NOT_BACK, NOT_KNOWN, POLL_INTERVAL, Session, print_status,
-    print_to_stderr,
+    self, GuardOutcome, HELD, Job, NOT_BACK, NOT_KNOWN, POLL_INTERVAL, Session, Tolerance,
+    print_status, print_to_stderr,
 };
 use crate::render::terminal;
-use crate::{exit, outcome};
+use crate::{exit, outcome, ssh};
 use patience::Patience;
 
 const PLACEHOLDER: &str = "{node}";
-/// The exit code if only nodes are left that this command cannot update.
-const BY_HAND: u8 = 1;
+/// The exit code if only the collector's node is left.
+const COLLECTOR_LEFT: u8 = 1;
 /// The exit code if the operator said no, or somebody closed the rollout.
 const DECLINED: u8 = 2;
 /// The time in which the rollout must count a node as done after its maintenance.
 const GRACE: Duration = Duration::from_secs(60);
 
-/// Upgrade and reboot one node after the other, with your own commands
+/// Move the guests away, upgrade, reboot if needed, and go on with the next node
 ///
-/// It shows the plan and asks once. Each command runs here, in a shell, as with `quorate maintenance run`. Run it
-/// again to continue after a stop or Ctrl-C. It needs an operator's file, or root on the collector.
+/// It simulates the upgrade on all nodes, shows the plan and asks. Run it again to continue after a stop or
+/// Ctrl-C. Run it as root on the collector, or with an operator's file. It logs in to the nodes as root.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  quorate rollout run --upgrade 'ssh {node} apt-get -y dist-upgrade' \\
-                      --reboot 'ssh {node} systemctl reboot'
-  quorate rollout run pve-03 --evacuate --for 8h --reboot 'ssh {node} poweroff'
+  quorate rollout run
+  quorate rollout run --upgrade 'ansible-playbook upgrade.yml --limit {node}'
+  quorate rollout run pve-03 --no-upgrade --for 8h --reboot 'ssh {node} poweroff'
 
 Exit codes:
    0  no node is left
-   1  only nodes are left that host this command or the collector
+   1  only the collector's node is left
    2  not confirmed, or the rollout was closed meanwhile
   64  wrong usage
   66  WARN, 67 NO-GO, 68 UNKNOWN, 69 another maintenance is open
   70  a node is not back, healthy and updated in time; or this was interrupted
-  71  --verify failed, 72 --upgrade failed, 73 a step of --evacuate failed")]
+  71  --verify failed, 72 the upgrade failed, 73 a guest's move failed
+  74  the simulated upgrade is not safe")]
 pub(super) struct RunArgs {
-    /// Only this node, for example for hardware work [default: all that need it]
+    /// Only these nodes [default: all that need it]
     #[arg(value_name = "NODE")]
-    node: Option<String>,
-    /// The command that upgrades {node}; it can be repeated after a stop
+    nodes: Vec<String>,
+    /// Upgrade {node} with your own command, and simulate nothing; it can be repeated after a stop
     #[arg(long, value_name = "COMMAND", value_parser = parse_node_command)]
     upgrade: Option<String>,
-    /// The command that reboots {node}; its exit code is ignored
+    /// Only reboot the named nodes, for example for hardware work
+    #[arg(long, conflicts_with = "upgrade", requires = "nodes")]
+    no_upgrade: bool,
+    /// Reboot every {node} with your own command, also without a new kernel
     #[arg(long, value_name = "COMMAND", value_parser = parse_node_command)]
-    reboot: String,
-    /// Your test after each reboot; the next node waits until it succeeds
+    reboot: Option<String>,
+    /// Your test of each finished node; the next one waits until it succeeds
     #[arg(long, value_name = "COMMAND")]
     verify: Option<String>,
-    /// Move each node's guests away and set Ceph's noout, as root over ssh; undo both afterwards
+    /// Leave the guests where they are, and do not set Ceph's noout
     #[arg(long)]
-    evacuate: bool,
+    no_evacuate: bool,
     /// Go on after WARN
     #[arg(long)]
     allow_warn: bool,
@@ -85,9 +94,23 @@ pub(super) struct RunArgs {
     /// How long to wait for a node after each command
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_duration_s)]
     planned_s: u32,
-    /// Do not ask at the start; it still asks before guests that would not start again, or that --evacuate cannot move
+    /// Do not ask at the start; it still asks before it stops a guest that cannot move
     #[arg(long)]
     yes: bool,
+}
+
+impl RunArgs {
+    fn uses_apt(&self) -> bool {
+        self.upgrade.is_none() && !self.no_upgrade
+    }
+
+    fn always_reboots(&self) -> bool {
+        self.reboot.is_some() || self.no_upgrade
+    }
+
+    fn logs_in(&self) -> bool {
+        self.uses_apt() || self.reboot.is_none() || !self.no_evacuate
+    }
 }
 
 /// Accepts only a command that contains `{node}`, because `--reboot reboot` would reboot the
@@ -141,8 +164,13 @@ struct Runner<'a> {
     options: &'a RunArgs,
     client: Client,
     session: Session,
-    /// Set with `--evacuate`.
+    login: Ssh,
+    /// `None` with `--no-evacuate`.
     evacuation: Option<Evacuation>,
+    /// Empty until this run has simulated the upgrade.
+    simulations: RefCell<BTreeMap<NodeName, Simulation>>,
+    /// The node that runs this command, itself or in a guest, when the plan is confirmed.
+    own_host: RefCell<Option<String>>,
     /// The guests that a person has allowed to stay on an evacuated node.
     agreed_stops: RefCell<BTreeSet<String>>,
 }
@@ -151,69 +179,116 @@ impl<'a> Runner<'a> {
     fn new(args: &'a Args, options: &'a RunArgs) -> Result<Self, Stop> {
         let client = Client::new(&args.client_args)?;
         if client.is_via_agent() {
-            let why = "root on a node can reserve only that node; run this as root on the collector, or pass an \
-                       operator's file with --identity";
+            let why = "root on a node can reserve only that node. Run this as root on the collector. Or run \
+                       `quorate-collector operator add NAME --out FILE` there, and pass that file with --identity";
             return Err(Stop::new(exit::USAGE, why));
         }
 
-        let session = Session::open(
-            &args.client_args,
-            &args.cluster.name,
-            args.output.json,
-            false,
-        )?;
+        let session = Session::open(&args.client_args, &args.cluster.name, args.output.json)?;
         let timeout = Duration::from_secs(options.planned_s.into());
-        let evacuation = options
-            .evacuate
-            .then(|| Evacuation::new(session.leftovers.clone(), timeout));
+        let evacuation =
+            (!options.no_evacuate).then(|| Evacuation::new(session.leftovers.clone(), timeout));
         Ok(Self {
             args,
             options,
             client,
             session,
+            login: Ssh::default(),
             evacuation,
+            simulations: RefCell::default(),
+            own_host: RefCell::default(),
             agreed_stops: RefCell::default(),
         })
     }
 
-    /// Updates one node after the other. Returns the closing sentence when no node is left.
+    /// Returns the closing sentence when no node is left.
     fn run(&self) -> Result<String, Stop> {
-        let mut plan = self.fetch_rollout(false)?;
-        if let Some(sentence) = self.recover_earlier_evacuation(&plan)? {
+        let before = self.fetch_rollout(true)?;
+        let mut names = Vec::new();
+        for node in &before.nodes {
+            names.push(parse_node_name(&node.name)?);
+        }
+        if self.options.logs_in() && !self.options.yes {
+            confirm_logins(&names)?;
+        }
+        if let Some(sentence) = self.recover_earlier_evacuation(&before, &names)? {
             return Ok(sentence);
         }
 
-        // A node without updates has a plan only in an open rollout.
-        let is_opened_early = self.options.node.is_some() && plan.state() != v1::RolloutState::Open;
-        if is_opened_early {
-            self.open_rollout(&plan, Vec::from_iter(self.options.node.clone()))?;
-            plan = self.fetch_rollout(false)?;
+        // A node that an earlier run has left can be down, or its dpkg busy. That is finished first.
+        if pending_nodes(&before).all(|node| node.state() == State::Waiting) {
+            self.simulate_once(&before)?;
         }
-        if let Some(only) = &self.options.node
-            && pending_nodes(&plan).any(|node| node.name != *only)
+
+        let is_opened_early = self.open_for_named_nodes()?;
+        let plan = self.fetch_rollout(false)?;
+        let named = &self.options.nodes;
+        if plan.state() == v1::RolloutState::Open
+            && !named.is_empty()
+            && pending_nodes(&plan).any(|node| !named.contains(&node.name))
         {
             let why = "one with other nodes is open; finish it, or run `quorate rollout cancel`";
             return Err(Stop::new(HELD, why));
         }
+        if !named.is_empty() && plan.state() != v1::RolloutState::Open {
+            let names = listed(named);
+            return Ok(format!(
+                "no update waits on {names}; --no-upgrade only reboots"
+            ));
+        }
 
-        let confirmed = BTreeSet::from_iter(pending_nodes(&plan).map(|node| node.name.clone()));
+        let confirmed = Vec::from_iter(pending_nodes(&plan).map(|node| node.name.clone()));
         if confirmed.is_empty() {
             return Ok(plan.summary);
         }
-
-        let order = self.confirm_plan(&plan);
-        if order.is_err() && is_opened_early && self.fetch_rollout(true)?.number == plan.number {
+        let answer = self.confirm_plan(&plan);
+        if answer.is_err() && is_opened_early && self.fetch_rollout(true)?.number == plan.number {
             self.change_rollout(v1::RolloutChange::Cancel, Vec::new(), "not confirmed")?;
         }
-        let number = self.open_rollout(&plan, order?)?;
+        answer?;
 
-        let mut left = confirmed.clone();
+        let number = self.open_rollout(&plan, confirmed.clone())?;
+        self.update_nodes(&plan, number, &confirmed)
+    }
+
+    /// Opens a rollout of the nodes that the operator has named, because only an open one has a plan for
+    /// just those. Returns whether it did.
+    fn open_for_named_nodes(&self) -> Result<bool, Stop> {
+        let plan = self.fetch_rollout(true)?;
+        let mut nodes = self.options.nodes.clone();
+        for name in &nodes {
+            if !plan.nodes.iter().any(|node| node.name == *name) {
+                let all = listed(BTreeSet::from_iter(
+                    plan.nodes.iter().map(|node| &node.name),
+                ));
+                let why = format!("the cluster has no node {name}; its nodes are {all}");
+                return Err(Stop::new(exit::USAGE, why));
+            }
+        }
+
+        nodes.retain(|name| self.options.always_reboots() || is_pending(&plan, name));
+        if nodes.is_empty() || plan.state() == v1::RolloutState::Open {
+            return Ok(false);
+        }
+        self.open_rollout(&plan, nodes)?;
+        Ok(true)
+    }
+
+    /// Takes one node after the other, until the rollout `number` is closed.
+    fn update_nodes(
+        &self,
+        plan: &v1::Rollout,
+        number: u64,
+        confirmed: &[String],
+    ) -> Result<String, Stop> {
+        let mut left = BTreeSet::from_iter(confirmed.iter().cloned());
         loop {
             let rollout = self.fetch_rollout(true)?;
-            if rollout.number != number {
+            let next = self.next_node(&rollout);
+            let Some(node) = next.filter(|_| rollout.number == number) else {
                 self.restore_if_finished(&rollout)?;
                 return end_after_close(&rollout, &left);
-            }
+            };
             left.retain(|name| is_pending(&rollout, name));
 
             // Finish what was begun before the next node starts.
@@ -226,26 +301,22 @@ impl<'a> Runner<'a> {
                 .find(|maintenance| maintenance.is_held())
             {
                 left.retain(|name| !maintenance.nodes.contains(name));
-                self.resume_maintenance(&plan, number, maintenance)?;
+                self.resume_maintenance(plan, number, maintenance)?;
                 continue;
             }
             if self.restore_if_finished(&rollout)? {
                 continue;
             }
 
-            let Some(node) = self.next_node(&rollout)? else {
-                return self.report_manual_nodes();
-            };
             if !confirmed.contains(&node.name) {
                 let why = format!("{} was not confirmed; run this again", node.name);
                 return Err(Stop::new(DECLINED, why));
             }
-
             // A node comes a second time, to get its guests back.
             if left.remove(&node.name) {
                 print_progress(&rollout, &node.name);
             }
-            self.update_node(number, node)?;
+            self.update_node(&rollout, node)?;
         }
     }
 
@@ -258,36 +329,39 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Shows the plan and asks the operator. Returns the pending nodes, with the manual ones last.
-    fn confirm_plan(&self, rollout: &v1::Rollout) -> Result<Vec<String>, Stop> {
-        let (mut automatic, mut manual, mut advice) = (Vec::new(), Vec::new(), Vec::new());
-        for node in pending_nodes(rollout) {
-            match self.manual_steps(node)? {
-                None => automatic.push(node),
-                Some(steps) => {
-                    manual.push(node);
-                    advice.push(steps);
-                }
+    /// Shows the plan and asks the operator.
+    fn confirm_plan(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
+        let nodes = Vec::from_iter(pending_nodes(rollout));
+        for node in &nodes {
+            if own_host::runs_on_node(&self.client, &self.args.cluster.name, &node.name)? {
+                self.own_host.replace(Some(node.name.clone()));
             }
         }
 
+        let reboots = nodes.iter().filter(|node| self.expects_reboot(node));
+        let reboots = Vec::from_iter(reboots.map(|node| node.name.as_str()));
+        let mut lines = describe_run(self.options, &nodes, &reboots);
+        lines.extend(self.describe_removals());
+        if let Some(name) = &*self.own_host.borrow() {
+            lines.push(format!(
+                "{name} hosts this command, and comes last. If the command goes down with it, run it \
+                 again afterwards."
+            ));
+        }
         print_to_stderr(&plan::render(rollout, terminal::width()));
-        print_lines(&[describe_run(self.options, &automatic), advice].concat());
+        print_lines(&lines);
 
         if !self.options.yes {
             if !terminal::confirm("Start?") {
                 return Err(Stop::new(DECLINED, "it was not confirmed"));
             }
-            for guest in automatic.iter().flat_map(|node| &node.guests) {
-                if !guest.can_move {
-                    self.agreed_stops.borrow_mut().insert(guest.id.clone());
-                }
+            for node in nodes.iter().filter(|node| self.expects_reboot(node)) {
+                let staying = node.guests.iter().filter(|guest| !guest.can_move);
+                let mut agreed = self.agreed_stops.borrow_mut();
+                agreed.extend(staying.map(|guest| guest.id.clone()));
             }
         }
-        self.allow_shown_restarts(&automatic)?;
-
-        let nodes = automatic.iter().chain(&manual);
-        Ok(nodes.map(|node| node.name.clone()).collect())
+        self.allow_shown_restarts(&nodes)
     }
 
     /// Opens a rollout of these nodes unless one is open, and returns its number.
@@ -297,10 +371,12 @@ impl<'a> Runner<'a> {
             return Err(Stop::new(DECLINED, "it was closed meanwhile"));
         }
 
-        // An open rollout keeps its nodes. They must reboot too, or a stop after an upgrade without a
-        // kernel would leave a node done.
-        let nodes = if is_open { Vec::new() } else { nodes };
-        self.change_rollout(v1::RolloutChange::Start, nodes, "updates")?;
+        // An open rollout keeps its nodes, and only learns that they must reboot.
+        if !is_open {
+            self.change_rollout(v1::RolloutChange::Start, nodes, "updates")?;
+        } else if self.options.always_reboots() {
+            self.change_rollout(v1::RolloutChange::Start, Vec::new(), "updates")?;
+        }
 
         match self.fetch_rollout(true)?.number {
             0 => Err(Stop::new(DECLINED, "it was closed at once")),
@@ -319,7 +395,7 @@ impl<'a> Runner<'a> {
             change: change.into(),
             nodes,
             reason: reason.to_owned(),
-            must_reboot: true,
+            must_reboot: self.options.always_reboots(),
         })?;
         let result = response.outcome.unwrap_or_default();
         if !result.is_done() {
@@ -329,77 +405,32 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Returns what to do with a waiting node that would take this command or the collector down.
-    fn manual_steps(&self, node: &v1::RolloutNode) -> Result<Option<String>, ClientError> {
-        if node.state() != State::Waiting {
-            return Ok(None);
-        }
-
-        let name = &node.name;
-        if node.hosts_collector {
-            return Ok(Some(format!(
-                "{name} hosts the collector, and is left until last. Move the collector to an updated node and run \
-                 this again, or use the commands that `quorate rollout` then shows."
-            )));
-        }
-        if own_host::runs_on_node(&self.client, &self.args.cluster.name, name)? {
-            return Ok(Some(format!(
-                "{name} hosts this command, and is left until last. Run this again on another machine, or use \
-                 the commands that `quorate rollout` then shows."
-            )));
-        }
-        Ok(None)
-    }
-
-    /// Chooses a node with unfinished work, or else the first one that this command can update.
-    fn next_node<'r>(
-        &self,
-        rollout: &'r v1::Rollout,
-    ) -> Result<Option<&'r v1::RolloutNode>, ClientError> {
-        let mut nodes = Vec::from_iter(pending_nodes(rollout));
-        nodes.sort_by_key(|node| {
+    /// Chooses a node with unfinished work, or else the next one. A node that would take this command or
+    /// the collector down comes last.
+    fn next_node<'r>(&self, rollout: &'r v1::Rollout) -> Option<&'r v1::RolloutNode> {
+        let own_host = self.own_host.borrow();
+        pending_nodes(rollout).min_by_key(|node| {
             (
                 !self.is_evacuated(&node.name),
                 node.state() == State::Waiting,
+                node.hosts_collector,
+                own_host.as_ref() == Some(&node.name),
             )
-        });
-
-        for node in nodes {
-            if self.manual_steps(node)?.is_none() {
-                return Ok(Some(node));
-            }
-        }
-        Ok(None)
+        })
     }
 
-    /// Ends a run that has no node left which it can update.
-    fn report_manual_nodes(&self) -> Result<String, Stop> {
-        let rollout = self.fetch_rollout(false)?;
-        let mut lines = Vec::new();
-        for node in pending_nodes(&rollout) {
-            lines.extend(self.manual_steps(node)?);
-        }
-        if pending_nodes(&rollout).next().is_none() {
-            return Ok(rollout.summary);
-        }
-
-        print_to_stderr(&plan::render(&rollout, terminal::width()));
-        print_lines(&lines);
-        let names = listed(pending_nodes(&rollout).map(|node| &node.name));
-        Err(Stop::new(BY_HAND, format!("{names} must be done by hand")))
-    }
-
-    /// Takes a node from its present state to done.
-    fn update_node(&self, number: u64, node: &v1::RolloutNode) -> Result<(), Stop> {
-        let name = parse_node_name(&node.name)?;
-        let is_updated = node.state() == State::Waiting;
+    /// Takes a node from its present state to the next.
+    fn update_node(&self, rollout: &v1::Rollout, node: &v1::RolloutNode) -> Result<(), Stop> {
+        let (number, name) = (rollout.number, parse_node_name(&node.name)?);
         match node.state() {
             State::Waiting => {
-                match &self.evacuation {
-                    Some(evacuation) => self.evacuate(evacuation, number, &name)?,
-                    None => confirm_guests_staying_off(node)?,
+                stop_at_collector(node)?;
+                self.simulate_once(rollout)?;
+                if let Some(evacuation) = &self.evacuation {
+                    self.evacuate(evacuation, number, &name)?;
                 }
                 self.upgrade_and_reboot(number, &name)?;
+                return self.wait_until_done(number, &name, GRACE);
             }
             State::Recovering => {}
             State::Empty => self.bring_guests_back(&name)?,
@@ -413,56 +444,19 @@ impl<'a> Runner<'a> {
                 return Err(Stop::new(NOT_KNOWN, why));
             }
         }
-
-        self.wait_until_done(number, &node.name, is_updated)
+        self.wait_until_done(number, &name, Duration::ZERO)
     }
 
-    /// Runs the upgrade, if there is one, and then the reboot.
-    fn upgrade_and_reboot(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
-        if self.options.upgrade.is_some() {
-            print_status(&format!("upgrading {node}"));
-            let step = self.guard_args(number, node, ActionArg::Upgrade);
-            self.once_allowed(number, node, &step, || {
-                require_finished(self.session.run(&step)?)
-            })?;
-        }
-
-        print_status(&format!("rebooting {node}"));
-        let step = self.guard_args(number, node, ActionArg::Reboot);
-        self.once_allowed(number, node, &step, || {
-            self.confirm_remaining_guests(node)?;
-            // That question can have been open for long.
-            self.ensure_pending(number, node)?;
-            require_finished(self.session.run(&step)?)
-        })?;
-        self.leave_updates(node)
-    }
-
-    /// Closes the rollout of a single node that is back, and was not meant to get its updates. It would
-    /// never count as done.
-    fn leave_updates(&self, name: &NodeName) -> Result<(), Stop> {
-        if self.options.node.is_none() || self.options.upgrade.is_some() {
-            return Ok(());
-        }
-
-        let rollout = self.fetch_rollout(true)?;
-        if pending_nodes(&rollout).any(|node| node.name == name.as_str() && node.updates() > 0) {
-            let why = "it is back, and its updates still wait";
-            self.change_rollout(v1::RolloutChange::Skip, vec![name.to_string()], why)?;
-        }
-        Ok(())
-    }
-
-    /// Calls `begin` when a verdict allows the step, or after `--wait`. It gets its own verdict.
+    /// Calls `begin` when a verdict allows the job, or after `--wait`. It gets its own verdict.
     fn once_allowed<T>(
         &self,
         number: u64,
         node: &NodeName,
-        step: &run::Args,
+        job: &Job,
         begin: impl Fn() -> Result<T, Stop>,
     ) -> Result<T, Stop> {
         let obstacle = || {
-            let obstacle = self.session.obstacle(step);
+            let obstacle = self.session.obstacle(job);
             self.ensure_pending(number, node)?;
             Ok(obstacle)
         };
@@ -502,16 +496,21 @@ impl<'a> Runner<'a> {
 
         match Resumption::of(maintenance, &maintenance_reason(number), is_orphaned) {
             Resumption::Wait(action) => {
-                let step = self.guard_args(number, &node, action);
-                require_finished(self.session.resume(&step, maintenance))?;
+                if matches!(action, ActionArg::Upgrade) {
+                    self.wait_for_earlier_upgrade(&node)?;
+                }
+                let job = self.job(number, &node, action);
+                require_finished(self.session.resume(&job, maintenance))?;
                 if matches!(action, ActionArg::Reboot) {
                     self.leave_updates(&node)?;
                 }
                 Ok(())
             }
             Resumption::Repeat => {
-                let step = self.guard_args(number, &node, ActionArg::Reboot);
-                if !self.session.abandon(&step) {
+                if !self
+                    .session
+                    .abandon(&self.job(number, &node, ActionArg::Reboot))
+                {
                     return Err(self.stop_for_open_maintenance(maintenance));
                 }
                 Ok(())
@@ -527,43 +526,37 @@ impl<'a> Runner<'a> {
             None => "",
         };
         let why = format!(
-            "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
+            "a maintenance is still open: {}. `quorate maintenance` shows its progress. If \
              nobody works on it, end it with `quorate maintenance end`, if need be with `--force`{untested}",
             maintenance.sentence
         );
         Stop::new(HELD, why)
     }
 
-    /// Builds the `maintenance run` arguments for the upgrade or the reboot of `node` in the
-    /// rollout `number`.
-    fn guard_args(&self, number: u64, node: &NodeName, action: ActionArg) -> run::Args {
+    /// Describes the upgrade or the reboot of `node` in the rollout `number`.
+    fn job(&self, number: u64, node: &NodeName, action: ActionArg) -> Job {
         let options = self.options;
-        let fill = |command: &str| command.replace(PLACEHOLDER, node.as_str());
-        let (command, verify) = match action {
-            ActionArg::Upgrade => (options.upgrade.as_deref().unwrap_or_default(), None),
-            _ => (options.reboot.as_str(), options.verify.as_deref()),
-        };
-
-        run::Args {
+        // Without a reboot, the upgrade is the last step.
+        let can_be_last = matches!(action, ActionArg::Reboot) || !options.always_reboots();
+        let verify = options.verify.as_deref().filter(|_| can_be_last);
+        Job {
             node: node.to_string(),
+            action,
             reason: maintenance_reason(number),
             planned_s: options.planned_s,
-            action,
-            overrides: None,
-            stop_on_warn: !options.allow_warn,
-            is_rollout: true,
-            tries_networks: false,
-            verify: verify.map(fill),
-            cluster: self.args.cluster.clone(),
-            client_args: self.args.client_args.clone(),
-            output: self.args.output.clone(),
-            command: vec!["sh".to_owned(), "-c".to_owned(), fill(command)],
+            tolerance: match options.allow_warn {
+                true => Tolerance::Warn,
+                false => Tolerance::Go,
+            },
+            verify: verify.map(|command| fill(command, node)),
+            is_own_host: false,
         }
     }
 
-    /// Waits until the rollout counts the node as done, and stops the run after a timeout. It is
-    /// enough that the node waits for its guests or, unless `is_updated`, for its update.
-    fn wait_until_done(&self, number: u64, name: &str, is_updated: bool) -> Result<(), Stop> {
+    /// Waits until the node is done or waits for its guests, and stops the run after a timeout. A node that
+    /// waits for its update ends the wait if `grace` is zero, and otherwise has that long.
+    fn wait_until_done(&self, number: u64, name: &NodeName, grace: Duration) -> Result<(), Stop> {
+        let name = name.as_str();
         let (begun, mut printed) = (Instant::now(), String::new());
         loop {
             let rollout = self.fetch_rollout(true)?;
@@ -574,9 +567,9 @@ impl<'a> Runner<'a> {
             };
 
             let limit = match node.state() {
-                State::Waiting if !is_updated => return Ok(()),
+                State::Waiting if grace.is_zero() => return Ok(()),
                 State::Empty => return Ok(()),
-                State::Waiting => GRACE,
+                State::Waiting => grace,
                 _ => Duration::from_secs(self.options.planned_s.into()),
             };
             let sentence = format!("{name} is not done: {}", node.detail);
@@ -595,6 +588,44 @@ impl<'a> Runner<'a> {
             sleep(POLL_INTERVAL);
         }
     }
+}
+
+fn fill(command: &str, node: &NodeName) -> String {
+    command.replace(PLACEHOLDER, node.as_str())
+}
+
+/// Stops at a node whose verdict refuses because it hosts the collector. No wait would change that.
+fn stop_at_collector(node: &v1::RolloutNode) -> Result<(), Stop> {
+    let mut obstacles = node.obstacles.iter();
+    let Some(reason) = obstacles.find(|reason| reason.is(ReasonKind::CollectorHere)) else {
+        return Ok(());
+    };
+
+    let mut why = format!(
+        "{} hosts the collector. Move that to an updated node",
+        node.name
+    );
+    if let Some(problem) = reason.problem {
+        let accept = shell!("quorate mute {} --accept --for 1d", problem);
+        why += &format!(", or do without alerts during the reboot: `{accept}`");
+    }
+    Err(Stop::new(COLLECTOR_LEFT, why + ". Then run this again"))
+}
+
+/// Asks before the first login to hosts that only the collector has named. That login comes before
+/// the plan is shown.
+fn confirm_logins(names: &[NodeName]) -> Result<(), Stop> {
+    let members = ssh::cluster_nodes().unwrap_or_default();
+    let is_own_cluster = names
+        .iter()
+        .all(|name| members.iter().any(|member| member.name == *name));
+
+    let names = listed(BTreeSet::from_iter(names));
+    if is_own_cluster || terminal::confirm(&format!("Log in as root to {names}, to make the plan?"))
+    {
+        return Ok(());
+    }
+    Err(Stop::new(DECLINED, "it was not confirmed"))
 }
 
 /// The reason of a run's maintenances, by which a later run recognises them.
@@ -664,11 +695,14 @@ fn parse_node_name(name: &str) -> Result<NodeName, Stop> {
     NodeName::new(name).map_err(|error| Stop::new(NOT_KNOWN, error.to_string()))
 }
 
-fn require_finished(outcome: GuardOutcome) -> Result<GuardOutcome, Stop> {
-    if !outcome.is_finished {
-        return Err(Stop(Box::new(outcome)));
+fn require_finished(mut outcome: GuardOutcome) -> Result<(), Stop> {
+    if outcome.is_finished {
+        return Ok(());
     }
-    Ok(outcome)
+    if !outcome.is_refusal() {
+        outcome.sentence += ". After the repair, run this again";
+    }
+    Err(Stop(Box::new(outcome)))
 }
 
 /// Ends a run whose rollout is no longer open. `left` are the nodes that it has not got to.
@@ -680,32 +714,56 @@ fn end_after_close(rollout: &v1::Rollout, left: &BTreeSet<String>) -> Result<Str
     Err(Stop::new(DECLINED, why))
 }
 
-/// Describes what the run does to these nodes, with every guest that stops.
-fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
-    if nodes.is_empty() {
-        return Vec::new();
+/// Describes what the run does to these nodes, with every guest that stops. `reboots` are the nodes that
+/// are expected to reboot.
+fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode], reboots: &[&str]) -> Vec<String> {
+    let mut steps = Vec::new();
+    if !options.no_evacuate {
+        steps.push("moves the guests away".to_owned());
+    }
+    match &options.upgrade {
+        Some(command) => steps.push(format!("runs {command}")),
+        None if options.no_upgrade => {}
+        None => {
+            steps.push("runs apt-get dist-upgrade, and keeps files that you have edited".to_owned())
+        }
+    }
+    steps.push(match (&options.reboot, reboots) {
+        (Some(command), _) => format!("runs {command}"),
+        (None, _) if options.no_upgrade => "reboots".to_owned(),
+        (None, []) => "reboots for a new kernel or microcode: none is expected".to_owned(),
+        (None, _) => format!("reboots for a new kernel or microcode: {}", listed(reboots)),
+    });
+    steps.extend(
+        options
+            .verify
+            .iter()
+            .map(|command| format!("runs {command}")),
+    );
+    if !options.no_evacuate {
+        steps.push("moves the guests back, once the node is healthy".to_owned());
     }
 
     let names = listed(nodes.iter().map(|node| &node.name));
-    let mut lines = vec![format!("For {names}, one at a time, this runs:")];
-    let commands = options.upgrade.iter().chain([&options.reboot]);
-    for command in commands.chain(&options.verify) {
-        lines.push(format!("  {command}"));
+    let mut lines = vec![format!("For {names}, one at a time, this")];
+    for (number, step) in (1..).zip(steps) {
+        lines.push(format!("  {number}. {step}"));
     }
-
-    let stops = if options.allow_warn {
-        "It goes on after WARN, and stops if NO-GO or UNKNOWN lasts."
-    } else {
-        "It stops if WARN, NO-GO or UNKNOWN lasts."
+    let stops = match options.allow_warn {
+        true => "It goes on after WARN, and stops if NO-GO or UNKNOWN lasts.",
+        false => "It stops if WARN, NO-GO or UNKNOWN lasts.",
     };
     lines.push(format!("{stops} Run it again to continue."));
 
-    if options.evacuate {
-        lines.extend(evacuate::describe(nodes));
+    if !options.no_evacuate {
+        lines.extend(evacuate::describe(nodes, reboots));
         return lines;
     }
 
-    for node in nodes {
+    for node in nodes
+        .iter()
+        .filter(|node| reboots.contains(&node.name.as_str()))
+    {
         let restarting = guest_names(node, |fate| fate == GuestFate::Restarts);
         for (ids, what) in [
             (restarting, "stop and start again"),
@@ -774,11 +832,12 @@ mod tests {
     #[test]
     fn confirmation_lists_every_guest_that_stops() {
         let options = RunArgs {
-            node: None,
+            nodes: Vec::new(),
             upgrade: Some("ssh {node} upgrade".to_owned()),
-            reboot: "ssh {node} reboot".to_owned(),
+            no_upgrade: false,
+            reboot: Some("ssh {node} reboot".to_owned()),
             verify: None,
-            evacuate: false,
+            no_evacuate: true,
             allow_warn: false,
             wait_s: 60,
             planned_s: 60,
@@ -792,13 +851,13 @@ mod tests {
         ];
         let nodes = [&node("pve-01", &guests), &node("pve-02", &[])];
         expect![[r#"
-            For pve-01, pve-02, one at a time, this runs:
-              ssh {node} upgrade
-              ssh {node} reboot
+            For pve-01, pve-02, one at a time, this
+              1. runs ssh {node} upgrade
+              2. runs ssh {node} reboot
             It stops if WARN, NO-GO or UNKNOWN lasts. Run it again to continue.
             Guests of pve-01 that stop and start again: vm:101
             Guests of pve-01 that stop, and might stay off: ct:102, ct:103"#]]
-        .assert_eq(&describe_run(&options, &nodes).join("\n"));
+        .assert_eq(&describe_run(&options, &nodes, &["pve-01", "pve-02"]).join("\n"));
     }
 
     #[test]

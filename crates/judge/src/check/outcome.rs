@@ -46,7 +46,7 @@ impl RequestOutcome {
             OutcomeStatus::Done => format!("you have reserved {names} despite {}", verdict.answer),
             OutcomeStatus::Refused => format!("you have not reserved {names}"),
             OutcomeStatus::Unknown => format!(
-                "cannot tell if you have reserved {names}; check with `quorate maintenance list`"
+                "cannot tell if you have reserved {names}; check with `quorate maintenance`"
             ),
         };
         Self::new(status, summary)

@@ -154,7 +154,7 @@ fn words<'a>(
             format!("the maintenance of {names} takes longer than planned"),
             "it blocks other maintenance",
             format!(
-                "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
+                "`quorate maintenance` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
                 maintenance.break_command()
             ),
         ),
@@ -237,9 +237,7 @@ fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
         let news = maintenance.describe(format!("{node} is in maintenance"));
         let plan = Finding::new(Severity::Info, Element::Node(node.clone()), news)
             .remark(maintenance.describe_plan())
-            .look(
-                "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
-            );
+            .look("Work on no other node meanwhile. `quorate maintenance` shows the progress.");
         let effects = scene.health().lost_with_nodes(&[node.clone()].into());
         found.push(of_record(NODE_IN_MAINTENANCE, Finding { effects, ..plan }));
     }
@@ -248,7 +246,7 @@ fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
         let news = maintenance.describe(format!("{} is in maintenance", maintenance.names()));
         let plan = Finding::new(Severity::Info, maintenance.subject(), news)
             .remark(maintenance.describe_plan())
-            .look("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
+            .look("Do not reboot a node or touch another switch meanwhile. `quorate maintenance` says what is not back yet.");
         found.push(of_record(
             SWITCH_IN_MAINTENANCE,
             Finding {

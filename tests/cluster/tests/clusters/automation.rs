@@ -62,7 +62,7 @@ fn restart(cluster: &mut TestCluster, node: &str) {
 
 /// Returns the newest maintenance as JSON.
 fn maintenance(cluster: &TestCluster) -> Value {
-    let list = ask(cluster, &["maintenance", "list", "--json"]);
+    let list = ask(cluster, &["maintenance", "--json"]);
     let list: Value = serde_json::from_slice(&list.stdout).unwrap();
     list["maintenances"][0].clone()
 }
@@ -220,7 +220,7 @@ fn nothing_is_restarted_while_somebody_else_has_the_maintenance(cluster: &TestCl
     wait_for_state(cluster, "pve-01", 2, "NO-GO");
 
     let by_cron = cron(cluster, "pve-02").wait_with_output().unwrap();
-    assert_eq!(by_cron.status.code(), Some(2), "{}", text(&by_cron));
+    assert_eq!(by_cron.status.code(), Some(69), "{}", text(&by_cron));
     assert!(text(&by_cron).contains("a disk"), "{}", text(&by_cron));
 
     assert_ansible_stops(cluster, "NO-GO");
@@ -249,13 +249,19 @@ fn cron_restarts_its_own_node_on_a_go(cluster: &mut TestCluster) {
 
 fn rollout_resumes_after_an_interruption(cluster: &mut TestCluster) {
     wait_for_state(cluster, "pve-03", 0, "GO");
-    let started = ask(cluster, &["rollout", "start", "pve-03"]);
-    assert_eq!(started.status.code(), Some(0), "{}", text(&started));
-    let run = ["rollout", "run", "--reboot", "touch /run/reboot-{node}"];
+    let reboot = "touch /run/reboot-{node}";
+    let run = [
+        "rollout",
+        "run",
+        "pve-03",
+        "--no-evacuate",
+        "--reboot",
+        reboot,
+    ];
     let station = cluster.collector.station();
     let marker = cluster.rack.path(station, "/run/reboot-pve-03").unwrap();
 
-    let unconfirmed = ask(cluster, &run);
+    let unconfirmed = ask(cluster, &[run.as_slice(), &["--no-upgrade"]].concat());
     assert_eq!(unconfirmed.status.code(), Some(2), "{}", text(&unconfirmed));
 
     // The upgrade can still be running on the node.
@@ -271,7 +277,7 @@ fn rollout_resumes_after_an_interruption(cluster: &mut TestCluster) {
     assert!(!marker.exists());
 
     let mut again = cluster.collector.cli_command(&cluster.rack, &run).unwrap();
-    let mut again = again.arg("--yes").spawn().unwrap();
+    let mut again = again.args(["--yes", "--no-upgrade"]).spawn().unwrap();
     let is_requested = || Ok(marker.exists().then_some(()));
     wait_until("the reboot command", LONGEST, is_requested).unwrap();
     restart(cluster, "pve-03");
@@ -286,16 +292,7 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     wait_for_state(cluster, &nodes[0], 0, "GO");
     let dir = tempfile::tempdir().unwrap();
     write_node_wrappers(&cluster.rack, dir.path());
-    // The inventory has more nodes than the rollout. They must stay untouched after its end.
-    let names = nodes.iter().map(String::as_str);
-    let start = Vec::from_iter(
-        ["rollout", "start", "--must-reboot"]
-            .into_iter()
-            .chain(names),
-    );
-    assert_eq!(ask(cluster, &start).status.code(), Some(0));
-    let inventory = Vec::from_iter(cluster.rack.nodes().map(str::to_owned));
-    let by_ansible = ansible(dir.path(), &inventory);
+    let by_ansible = ansible(dir.path(), &nodes);
     let mut last = maintenance(cluster)["number"].as_u64().unwrap();
     for node in &nodes {
         wait_for_reboot(cluster, node);

@@ -1,4 +1,4 @@
-//! Runs `quorate rollout run --evacuate` with a real collector and simulated nodes. `ssh` is a script
+//! Runs `quorate rollout run` with a real collector and simulated nodes. `ssh` is a script
 //! that runs the fake programs of Proxmox VE, and the simulated guests follow what those have done.
 
 use std::collections::BTreeMap;
@@ -75,7 +75,7 @@ impl Rollout {
             "rollout",
             "run",
             "pve-01",
-            "--evacuate",
+            "--no-upgrade",
             "--yes",
             "--reboot",
             &reboot,

@@ -152,7 +152,7 @@ fn unreadable_maintenance_is_ended_by_hand() {
         collector.wait_for_agents(&rack, 3).unwrap();
     };
     let newest = |collector: &Collector| {
-        let list = collector.cli_output(&rack, &["maintenance", "list", "--json"]);
+        let list = collector.cli_output(&rack, &["maintenance", "--json"]);
         super::json(&list.unwrap())["maintenances"][0]["nodes"][0].clone()
     };
 

@@ -177,7 +177,7 @@ fn install_upgrades_the_collector_and_then_the_nodes() {
     assert!(printed.contains("Quorate is upgraded"), "{printed}");
     assert!(!printed.contains("test alert"), "{printed}");
     assert_eq!(site.enrolment_file("pve-02", "key.pem"), key);
-    site.run(MONITOR, "quorate maintenance list | grep earlier", 0);
+    site.run(MONITOR, "quorate maintenance | grep earlier", 0);
 
     // Older packages downgrade nothing.
     site.run("pve-01", "rm packages/*_10_*", 0);
@@ -244,7 +244,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
         assert_eq!(site.enrolment_file(node, "trust.pem"), new);
     }
     site.run(MONITOR, "quorate status --identity anna.json", 3);
-    site.run(MONITOR, "quorate maintenance list | grep earlier", 0);
+    site.run(MONITOR, "quorate maintenance | grep earlier", 0);
     assert!(has_event());
     site.run(MONITOR, "! quorate-collector token list | grep good", 0);
 }

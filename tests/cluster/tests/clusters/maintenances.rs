@@ -36,7 +36,7 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 }
 
 fn held(cluster: &TestCluster) -> Option<Value> {
-    let list = json(&ask(cluster, &["maintenance", "list", "--json"]));
+    let list = json(&ask(cluster, &["maintenance", "--json"]));
     let maintenances = list["maintenances"].as_array().unwrap();
     let held =
         |maintenance: &&Value| maintenance["state"] != "ended" && maintenance["state"] != "broken";

@@ -265,7 +265,7 @@ fn submit(browser: &Browser, form: &str, fields: &[(&str, &str)]) {
 }
 
 fn maintenance_is_begun_and_ended(cluster: &TestCluster, browser: &Browser) {
-    let has_begun = || text(&ask(cluster, &["maintenance", "list", "--json"])).contains("new fans");
+    let has_begun = || text(&ask(cluster, &["maintenance", "--json"])).contains("new fans");
     let wanted = [("target", "pve-02"), ("reason", "new fans")];
     open(browser, "/maintenance");
     submit(
@@ -307,7 +307,7 @@ fn end_maintenance(cluster: &TestCluster, browser: &Browser) {
     let ended = wait_until("maintenance to end", TIMEOUT, || {
         wait_for_form("end-form");
         submit(browser, "end-form", &[("not_rebooted", "yes")]);
-        let list = crate::json(&ask(cluster, &["maintenance", "list", "--json"]));
+        let list = crate::json(&ask(cluster, &["maintenance", "--json"]));
         Ok((list["maintenances"][0]["state"] == "ended").then_some(()))
     });
     ended.unwrap();

@@ -150,6 +150,6 @@ fn ledger_is_reset_beside_a_running_collector() {
         "new disk",
     ];
     let begun = text(&ask(&cluster, &begin));
-    let listed = text(&ask(&cluster, &["maintenance", "list"]));
+    let listed = text(&ask(&cluster, &["maintenance"]));
     assert!(listed.contains("new disk"), "{begun}{listed}");
 }

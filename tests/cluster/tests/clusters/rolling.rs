@@ -153,7 +153,7 @@ fn guard_waits_again_if_the_node_is_unhealthy_at_the_end() {
 
     cluster.rack.cut_cable(node, 1).unwrap();
     wait_until("the collector to see the cut cable", TIMEOUT, || {
-        let args = ["maintenance", "list", "--json"];
+        let args = ["maintenance", "--json"];
         let list = json(&cluster.collector.cli_output(&cluster.rack, &args)?);
         Ok(list["maintenances"][0]["waiting_for"].get(0).map(drop))
     })

@@ -47,7 +47,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<Value> {
 
 /// Returns what must stay the same of the open maintenance.
 fn maintenance(cluster: &TestCluster) -> [Value; 4] {
-    let held = &json(&ask(cluster, &["maintenance", "list", "--json"]))["maintenances"][0];
+    let held = &json(&ask(cluster, &["maintenance", "--json"]))["maintenances"][0];
     ["number", "owner", "reason", "state"].map(|key| held[key].clone())
 }
 

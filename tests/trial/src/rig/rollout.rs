@@ -15,7 +15,7 @@ use super::{POLL_INTERVAL, Rig};
 use crate::record::{Figure, Trouble, Truth};
 use crate::sandbox::OUTPUT;
 
-const RUN: &str = "quorate rollout run --yes --for 4m --wait 30s --reboot 'touch /run/reboot-{node}' \
+const RUN: &str = "quorate rollout run --yes --no-evacuate --for 4m --wait 30s --reboot 'touch /run/reboot-{node}' \
     --upgrade 'touch /run/upgrade-{node}; while [ -e /run/upgrade-{node} ]; do sleep 1; done'";
 const SECOND_OPERATOR: &str = "/var/lib/quorate/ben.json";
 const PACKAGE: &str = "ifupdown2";

@@ -1,4 +1,4 @@
-//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The maintenance
+//! Handles an interruption of a job: Ctrl-C, a lost terminal or SIGTERM. The maintenance
 //! stays held, because the node could be going down. A note on the maintenance tells other operators why.
 
 use std::future::poll_fn;
@@ -12,14 +12,13 @@ use facts::shell;
 use facts::text::error_chain;
 use nix::sys::signal::{SIGTERM, kill};
 use nix::unistd::Pid;
-use proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::{GuardOutcome, NOT_BACK, print_outcome};
+use super::{GuardOutcome, Job, NOT_BACK, print_outcome};
 use crate::client::Client;
 use crate::render::terminal;
 
-/// The current phase of `guard`, and the number and node of the maintenance that it holds.
+/// The current phase of the job, and the number and node of the maintenance that it holds.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
     maintenance: Option<u64>,
@@ -28,6 +27,8 @@ struct GuardStage {
     /// The command that runs now.
     child: Option<Pid>,
     has_run_command: bool,
+    /// Whether this process goes down with the node.
+    is_own_host: bool,
 }
 
 /// The current stage, shared with the signal handler.
@@ -35,17 +36,23 @@ struct GuardStage {
 pub(super) struct GuardProgress(Arc<Mutex<GuardStage>>);
 
 impl GuardProgress {
-    pub(super) fn set_maintenance(&self, maintenance: &v1::Maintenance, node: &str) {
+    pub(super) fn set_maintenance(&self, number: u64, job: &Job) {
         let mut stage = self.lock();
-        stage.maintenance = Some(maintenance.number);
-        node.clone_into(&mut stage.node);
+        stage.maintenance = Some(number);
+        stage.node.clone_from(&job.node);
+        stage.is_own_host = job.is_own_host;
+    }
+
+    pub(super) fn begin_work(&self) {
+        let mut stage = self.lock();
+        (stage.activity, stage.has_run_command) = ("its command ran", true);
     }
 
     pub(super) fn clear(&self) {
         *self.lock() = GuardStage::default();
     }
 
-    /// Records what `guard` is doing. After an interruption, the maintenance's note has `activity` after
+    /// Records what the process is doing. After an interruption, the maintenance's note has `activity` after
     /// the word "while".
     pub(super) fn set_activity(&self, activity: &'static str) {
         self.lock().activity = activity;
@@ -56,7 +63,6 @@ impl GuardProgress {
         let mut stage = self.lock();
         let mut child = command.spawn()?;
         stage.child = Some(Pid::from_raw(child.id().cast_signed()));
-        stage.has_run_command = true;
         drop(stage);
 
         let status = child.wait();
@@ -92,7 +98,6 @@ pub(super) fn spawn_signal_watcher(
     client: Client,
     cluster: String,
     is_json: bool,
-    is_on_target: bool,
     leftovers: Leftovers,
 ) -> GuardProgress {
     let progress = GuardProgress::default();
@@ -102,7 +107,7 @@ pub(super) fn spawn_signal_watcher(
         let Ok(runtime) = crate::new_runtime() else {
             return;
         };
-        let name = runtime.block_on(wait_for_signal(is_on_target));
+        let name = runtime.block_on(wait_for_signal());
         // Drop this runtime first, because the client creates its own.
         drop(runtime);
 
@@ -116,15 +121,13 @@ pub(super) fn spawn_signal_watcher(
 }
 
 /// Waits for the first signal and returns its name. `None` if no handler can be installed.
-async fn wait_for_signal(is_on_target: bool) -> Option<&'static str> {
-    let mut kinds = vec![("SIGINT", SignalKind::interrupt())];
-    // If `guard` runs on the node being rebooted, SIGTERM and SIGHUP are part of the planned
-    // shutdown and not an interruption.
-    if !is_on_target {
-        kinds.push(("SIGTERM", SignalKind::terminate()));
-        if !is_hangup_ignored() {
-            kinds.push(("SIGHUP", SignalKind::hangup()));
-        }
+async fn wait_for_signal() -> Option<&'static str> {
+    let mut kinds = vec![
+        ("SIGINT", SignalKind::interrupt()),
+        ("SIGTERM", SignalKind::terminate()),
+    ];
+    if !is_hangup_ignored() {
+        kinds.push(("SIGHUP", SignalKind::hangup()));
     }
 
     let mut handlers: Vec<(&'static str, Signal)> = Vec::new();
@@ -166,6 +169,11 @@ fn report_and_exit(
     name: &str,
     leftovers: &Leftovers,
 ) -> ! {
+    // These signals belong to the planned shutdown. A note would send a warning.
+    if stage.is_own_host && stage.has_run_command && name != "SIGINT" {
+        exit(NOT_BACK.into());
+    }
+
     // The terminal sends Ctrl-C to the command itself.
     if let Some(child) = stage.child
         && name != "SIGINT"
@@ -185,7 +193,7 @@ fn report_and_exit(
         outcome.sentence = note_interruption(client, cluster, stage, name);
     } else if stage.activity.is_empty() {
         outcome.sentence = format!(
-            "interrupted by {name} before the command was run; `quorate maintenance list` shows if the maintenance began"
+            "interrupted by {name} before the command was run; `quorate maintenance` shows if the maintenance began"
         );
     } else {
         outcome.sentence = format!("interrupted by {name} while {}", stage.activity);
@@ -210,7 +218,7 @@ fn note_interruption(client: &Client, cluster: &str, stage: &GuardStage, name: &
 
     let mut sentence = format!(
         "interrupted by {name} while {activity}: the maintenance stays open and blocks other \
-         maintenance{not_noted}. `quorate maintenance list` shows why {node} is not ready; `{}` \
+         maintenance{not_noted}. `quorate maintenance` shows why {node} is not ready; `{}` \
          ends it",
         shell!("quorate maintenance end {}", node)
     );

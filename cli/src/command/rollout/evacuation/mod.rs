@@ -19,11 +19,12 @@ use facts::shell;
 use facts::text::error_chain;
 
 use crate::command::maintenance::run::{Leftovers, POLL_INTERVAL, print_status};
+use crate::command::rollout::login::Ssh;
 use crate::ssh::SshError;
 pub(super) use first_move::Observer;
 use ha_status::HaStatus;
 pub(super) use proxmox::GuestId;
-use proxmox::{GuestList, Proxmox, Ssh};
+use proxmox::{GuestList, Proxmox};
 use record::{Process, Record};
 
 /// The rounds of HA's master, 10 s each, after which a request that moves nothing has failed.

@@ -14,47 +14,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::EvacuationError;
-use crate::ssh::{self, Shell, SshError};
+use crate::command::rollout::login::Login;
+use crate::ssh::SshError;
 
 /// The time limit for everything but a migration.
 const TIMEOUT: Duration = Duration::from_secs(120);
-const PRELUDE: &str = "export LC_ALL=C.UTF-8 PATH=\"$PATH:/usr/sbin:/sbin\"";
 /// Without quorum the files in `/etc/pve` can be outdated, and without pmxcfs they seem absent.
 const NEEDS_QUORUM: &str =
     "grep -q '\"quorate\": *1' /etc/pve/.members || { echo 'it has no quorum' >&2; exit 1; }";
 /// Held while a migration runs, so that a later run can wait for it.
 const LOCK: &str = "flock -o /run/quorate-migration.lock";
-
-/// Runs a script as root on a node, and returns its output.
-pub(crate) trait Login {
-    fn run(&self, node: &NodeName, script: &str, timeout: Duration) -> Result<String, SshError>;
-}
-
-/// Logs in over the cluster's own ssh if this machine is a node, and otherwise as `root@NODE`.
-#[derive(Default)]
-pub(crate) struct Ssh(RefCell<BTreeMap<NodeName, Shell>>);
-
-impl Login for Ssh {
-    fn run(&self, node: &NodeName, script: &str, timeout: Duration) -> Result<String, SshError> {
-        let mut shells = self.0.borrow_mut();
-        let shell = match shells.remove(node) {
-            Some(shell) => shell,
-            None => connect(node)?,
-        };
-
-        let output = shell.run(&format!("{PRELUDE}\n{script}"), &[], timeout);
-        shells.insert(node.clone(), shell);
-        output
-    }
-}
-
-fn connect(name: &NodeName) -> Result<Shell, SshError> {
-    let nodes = ssh::cluster_nodes().unwrap_or_default();
-    match nodes.iter().find(|node| node.name == *name) {
-        Some(node) => node.connect(),
-        None => Ok(Shell::by_name(name)),
-    }
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -91,7 +91,7 @@ impl Record {
     pub(super) fn undo_instructions(&self) -> Vec<String> {
         let node = &self.node;
         let mut lines = vec![format!(
-            "{node} has not been restored. Run this again with --evacuate to continue, or undo it by hand:"
+            "{node} has not been restored. Run this again to continue, or undo it by hand:"
         )];
         if self.has_set_noout {
             lines.push(format!("  on {node}: {UNSET_NOOUT}"));

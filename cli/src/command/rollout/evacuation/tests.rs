@@ -10,8 +10,8 @@ use expect_test::expect;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::proxmox::Login;
 use super::*;
+use crate::command::rollout::login::Login;
 use crate::ssh::Shell;
 
 const FAKE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/fake-proxmox.sh");
@@ -300,7 +300,7 @@ fn failed_migration_stops_whatever_its_exit_code() {
         assert_eq!(error, format!("vm:201 did not move to b: {why}"));
         assert_eq!(cluster.state(), "c a a maintenance record");
         expect![[r#"
-            a has not been restored. Run this again with --evacuate to continue, or undo it by hand:
+            a has not been restored. Run this again to continue, or undo it by hand:
               on a: ha-manager crm-command node-maintenance disable a
               on a, unless vm:101 returns by itself: ha-manager migrate vm:101 a
               on b, if vm:201 is there: qm migrate 201 a --online --with-local-disks

@@ -1,10 +1,9 @@
-//! The parts of `quorate rollout run` that only `--evacuate` uses.
+//! The parts of `quorate rollout run` that move the guests away and back.
 //!
 //! The evacuation is a maintenance of its own. So nothing moves without a verdict, and the upgrade and
 //! the reboot get new verdicts on the empty node.
 
 use facts::name::NodeName;
-use facts::name::list::listed;
 use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
@@ -14,10 +13,10 @@ use super::{
 };
 use crate::client::ClientError;
 use crate::command::action::ActionArg;
-use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, print_status};
+use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, Tolerance, print_status};
 use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Observer, Step};
+use crate::exit;
 use crate::render::terminal;
-use crate::{exit, ssh};
 
 const EVACUATION_FAILED: u8 = 73;
 
@@ -50,19 +49,19 @@ impl Runner<'_> {
     pub(super) fn recover_earlier_evacuation(
         &self,
         plan: &v1::Rollout,
+        names: &[NodeName],
     ) -> Result<Option<String>, Stop> {
         let Some(evacuation) = &self.evacuation else {
             return Ok(None);
         };
 
-        let mut names = Vec::new();
-        for node in &plan.nodes {
-            names.push(parse_node_name(&node.name)?);
+        if let Err(error) = evacuation.load_record(names) {
+            let why = format!(
+                "{}. `ssh root@NODE` must work from here, without a question",
+                error_chain(&error)
+            );
+            return Err(Stop::new(EVACUATION_FAILED, why));
         }
-        if !self.options.yes {
-            confirm_logins(&names)?;
-        }
-        evacuation.load_record(&names)?;
 
         let Some(node) = evacuation.evacuated_node() else {
             return Ok(None);
@@ -129,29 +128,31 @@ impl Runner<'_> {
         evacuation.wait_for_earlier_moves(node)?;
 
         print_status(&format!("evacuating {node}"));
-        let action = match self.options.upgrade {
-            Some(_) => ActionArg::Upgrade,
-            None => ActionArg::Reboot,
+        let action = match self.options.no_upgrade {
+            true => ActionArg::Reboot,
+            false => ActionArg::Upgrade,
         };
-        let mut maintenance = self.guard_args(number, node, action);
-        maintenance.reason = evacuation_reason(&maintenance_reason(number));
+        let mut job = self.job(number, node, action);
+        job.reason = evacuation_reason(&job.reason);
         let guests = self.fetch_rollout_node(node)?.guests;
-        maintenance.tries_networks = guests.iter().any(|guest| !guest.tries.is_empty());
-        self.once_allowed(number, node, &maintenance, || {
-            match self.session.reserve(&maintenance)? {
-                Some(refusal) => Err(Stop(Box::new(refusal))),
-                None => Ok(()),
+        if !self.options.allow_warn && guests.iter().any(|guest| !guest.tries.is_empty()) {
+            job.tolerance = Tolerance::UnprovenNetworks;
+        }
+        self.once_allowed(number, node, &job, || {
+            let outcome = self.session.reserve(&job)?;
+            match outcome.is_reserved {
+                true => Ok(()),
+                false => Err(Stop(Box::new(outcome))),
             }
         })?;
 
         self.session.set_activity("it moved the guests away");
         let result = self.empty_node(evacuation, number, node);
-        let has_ended = self.session.abandon(&maintenance);
+        let has_ended = self.session.abandon(&job);
         result?;
 
         if !has_ended {
-            let why =
-                format!("the maintenance of {node} did not end; see `quorate maintenance list`");
+            let why = format!("the maintenance of {node} did not end; see `quorate maintenance`");
             return Err(Stop::new(HELD, why));
         }
         Ok(())
@@ -167,7 +168,9 @@ impl Runner<'_> {
     ) -> Result<(), Stop> {
         let planned = self.fetch_rollout_node(node)?;
         let steps = evacuation_steps(&planned, &evacuation.nodes())?;
-        self.confirm_guest_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
+        if self.expects_reboot(&planned) {
+            self.confirm_guest_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
+        }
         for guest in moving_guests(&planned) {
             confirm_restart(evacuation, node, guest)?;
         }
@@ -218,7 +221,7 @@ impl Runner<'_> {
             }
         }
 
-        let why = format!("{node} is no longer reserved; see `quorate maintenance list`");
+        let why = format!("{node} is no longer reserved; see `quorate maintenance`");
         Err(Stop::new(HELD, why))
     }
 
@@ -265,7 +268,8 @@ impl Runner<'_> {
     /// Restores a node that is updated and healthy, and tells the rollout, which then counts it as done.
     pub(super) fn bring_guests_back(&self, node: &NodeName) -> Result<(), Stop> {
         let Some(evacuation) = &self.evacuation else {
-            let why = format!("the guests of {node} are still away; run this with --evacuate");
+            let why =
+                format!("the guests of {node} are still away; run this without --no-evacuate");
             return Err(Stop::new(exit::USAGE, why));
         };
 
@@ -355,20 +359,6 @@ impl Runner<'_> {
     }
 }
 
-/// Asks before the first login to hosts that only the collector has named. That login comes before
-/// the plan is shown.
-fn confirm_logins(names: &[NodeName]) -> Result<(), Stop> {
-    let members = ssh::cluster_nodes().unwrap_or_default();
-    let is_own_cluster = names
-        .iter()
-        .all(|name| members.iter().any(|member| member.name == *name));
-
-    if is_own_cluster || terminal::confirm(&format!("Log in as root to {}?", listed(names))) {
-        return Ok(());
-    }
-    Err(Stop::new(DECLINED, "it was not confirmed"))
-}
-
 /// Asks before a restart that the plan did not show, also with `--yes`.
 fn confirm_restart(evacuation: &Evacuation, node: &NodeName, guest: GuestId) -> Result<(), Stop> {
     if evacuation.may_move(node, guest) {
@@ -445,13 +435,8 @@ fn evacuation_steps(node: &v1::RolloutNode, confirmed: &[NodeName]) -> Result<Ve
 }
 
 /// Describes the evacuation of these nodes, with every guest that stops.
-pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
-    let mut lines = vec![
-        "First it empties each node, as root over ssh and with HA's maintenance mode if HA is in use. \
-         It undoes that when the node is healthy again. It chooses the destinations again at each node, \
-         among the nodes above."
-            .to_owned(),
-    ];
+pub(super) fn describe(nodes: &[&v1::RolloutNode], reboots: &[&str]) -> Vec<String> {
+    let mut lines = Vec::new();
     for node in nodes {
         let name = &node.name;
         for guest in node.guests.iter().filter(|guest| !guest.tries.is_empty()) {
@@ -461,11 +446,22 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
             ));
         }
         for guest in &node.guests {
-            lines.push(format!("  {name}: {}", describe_guest_move(guest)));
+            let is_untouched =
+                !guest.can_move && !guest.has_ha && !reboots.contains(&name.as_str());
+            lines.push(match is_untouched {
+                true => format!("  {name}: {} stays, and keeps running", guest.label),
+                false => format!("  {name}: {}", describe_guest_move(guest)),
+            });
         }
         if node.has_osds {
             lines.push(format!("  {name}: Ceph's noout is set meanwhile"));
         }
+    }
+    if !lines.is_empty() {
+        lines.insert(
+            0,
+            "The guests; their destinations are chosen again at each node:".to_owned(),
+        );
     }
     lines
 }
@@ -556,7 +552,7 @@ mod tests {
             guest("ct:202", false, true),
             guest("vm:203", false, false),
         ]);
-        let lines = describe(&[&node]);
+        let lines = describe(&[&node], &["a"]);
         let lines = Vec::from_iter(lines.iter().skip(1).map(|line| line.trim()));
         expect![[r#"
             a: vm:101 migrates to a node that HA chooses, and back

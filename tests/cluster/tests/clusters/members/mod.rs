@@ -201,7 +201,7 @@ fn members_share_identities() {
     );
     assert!(
         first
-            .terminal(rack, &["maintenance", "list"])
+            .terminal(rack, &["maintenance"])
             .unwrap()
             .contains("before the move")
     );
@@ -314,7 +314,7 @@ fn members_are_set_up_again_after_a_new_ca() {
         new.wait_for_agents(rack, 3).is_ok()
     });
     assert!(
-        new.terminal(rack, &["maintenance", "list"])
+        new.terminal(rack, &["maintenance"])
             .unwrap()
             .contains("before the move")
     );

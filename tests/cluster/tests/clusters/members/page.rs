@@ -212,7 +212,7 @@ fn check_forms(site: &MemberSite) {
     site.wait_for_go(0);
     // Of two requests in a row, at least one goes to a member that does not decide.
     assert_eq!(curl(site, &["-d", &good, &begin]).0, "303");
-    let maintenances = json(&site.ask(0, &["maintenance", "list", "--json"])).to_string();
+    let maintenances = json(&site.ask(0, &["maintenance", "--json"])).to_string();
     assert!(
         maintenances.contains("anna") && maintenances.contains("forwarded"),
         "{maintenances}"

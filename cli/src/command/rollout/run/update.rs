@@ -1,0 +1,225 @@
+//! The parts of `quorate rollout run` that upgrade and reboot a node.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use facts::name::NodeName;
+use facts::name::list::group_by_words;
+use facts::text::error_chain;
+use proto::v1::{self, RolloutNodeState as State};
+
+use super::{
+    Runner, Stop, confirm_guests_staying_off, fill, parse_node_name, pending_nodes, print_lines,
+    require_finished,
+};
+use crate::command::action::ActionArg;
+use crate::command::maintenance::run::{NOT_BACK, POLL_INTERVAL, print_status};
+use crate::command::rollout::own_host;
+use crate::command::rollout::upgrade::{self, Lists, UpgradeError};
+use crate::exit;
+
+const UNSAFE_UPGRADE: u8 = 74;
+/// The time that the agents get to report new lists of updates. A package that apt keeps back is in the
+/// list but not in the simulation, so the two need not come to agree.
+const REPORTED_WITHIN: Duration = Duration::from_secs(20);
+
+impl Runner<'_> {
+    /// Refreshes the lists of packages and simulates the upgrade on all nodes that take part, unless this
+    /// run has done so. Finished nodes count too, so that the others get what they got.
+    pub(super) fn simulate_once(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
+        if !self.options.uses_apt() || !self.simulations.borrow().is_empty() {
+            return Ok(());
+        }
+
+        let (named, mut nodes) = (&self.options.nodes, Vec::new());
+        for node in &rollout.nodes {
+            if node.state() != State::Skipped && (named.is_empty() || named.contains(&node.name)) {
+                nodes.push(parse_node_name(&node.name)?);
+            }
+        }
+        nodes.sort();
+
+        print_status("fetching the lists of packages, and simulating the upgrade");
+        let simulations = upgrade::simulate(&self.login, &nodes, Lists::Refresh);
+        self.simulations
+            .replace(simulations.map_err(|lines| refuse(&lines))?);
+
+        // The plan comes from the collector.
+        let begun = Instant::now();
+        while begun.elapsed() < REPORTED_WITHIN && !self.knows_updates(&self.fetch_rollout(true)?) {
+            sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Whether the collector knows which nodes have updates.
+    fn knows_updates(&self, rollout: &v1::Rollout) -> bool {
+        self.simulations.borrow().iter().all(|(name, simulation)| {
+            let node = rollout.nodes.iter().find(|node| node.name == name.as_str());
+            let has_updates = node.and_then(|node| node.updates).map(|count| count > 0);
+            has_updates == Some(simulation.package_count() > 0)
+        })
+    }
+
+    /// Whether the node may have to reboot, as far as that is known before its upgrade.
+    pub(super) fn expects_reboot(&self, node: &v1::RolloutNode) -> bool {
+        let simulations = self.simulations.borrow();
+        let simulation = simulations
+            .iter()
+            .find(|(name, _)| name.as_str() == node.name);
+        self.options.always_reboots()
+            || node.needs_reboot
+            || simulation.is_none_or(|(_, simulation)| simulation.brings_reboot())
+    }
+
+    /// Names the packages that the upgrade would remove. None of them is Proxmox's.
+    pub(super) fn describe_removals(&self) -> Vec<String> {
+        let mut removals = Vec::new();
+        for (node, simulation) in self.simulations.borrow().iter() {
+            if !simulation.removals.is_empty() {
+                removals.push((node.to_string(), simulation.removals.join(", ")));
+            }
+        }
+        let groups = group_by_words(&removals, |(node, packages)| (node, packages));
+        let lines = groups.iter();
+        lines
+            .map(|group| format!("On {}, apt removes {}.", group.nodes, group.words))
+            .collect()
+    }
+
+    pub(super) fn upgrade_and_reboot(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
+        if !self.options.no_upgrade {
+            self.upgrade(number, node)?;
+            // The facts now show whether the next boot brings anything new.
+            self.wait_until_done(number, node, Duration::ZERO)?;
+        }
+
+        let rollout = self.fetch_rollout(true)?;
+        let planned = pending_nodes(&rollout).find(|it| it.name == node.as_str());
+        match planned.filter(|_| rollout.number == number) {
+            Some(planned) if planned.needs_reboot => self.reboot(number, node, planned),
+            Some(planned) if planned.state() == State::Waiting => Ok(()),
+            _ => {
+                print_status(&format!("{node} is not rebooted"));
+                Ok(())
+            }
+        }
+    }
+
+    fn upgrade(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
+        print_status(&format!("upgrading {node}"));
+        let job = self.job(number, node, ActionArg::Upgrade);
+        self.once_allowed(number, node, &job, || {
+            let Some(command) = &self.options.upgrade else {
+                // Hours can have passed, and Proxmox VE fetches new lists every night.
+                upgrade::simulate(&self.login, std::slice::from_ref(node), Lists::Keep)
+                    .map_err(|lines| refuse(&lines))?;
+                return require_finished(self.session.run(&job, || self.run_apt(node))?);
+            };
+            require_finished(self.session.run(&job, || self.run_own(command, node))?)
+        })
+    }
+
+    fn run_own(&self, command: &str, node: &NodeName) -> u8 {
+        self.session
+            .run_command("sh", &["-c", &fill(command, node)])
+    }
+
+    /// Upgrades the node, and returns an exit code.
+    fn run_apt(&self, node: &NodeName) -> u8 {
+        let limit = Duration::from_secs(self.options.planned_s.into());
+        match upgrade::install(&self.login, node, limit) {
+            Ok(kept) => {
+                for file in kept {
+                    print_status(&format!(
+                        "{node} keeps a file that you have edited; compare it with {file}"
+                    ));
+                }
+                0
+            }
+            Err(error) => {
+                print_status(&format!("the upgrade of {node}: {}", error_chain(&error)));
+                1
+            }
+        }
+    }
+
+    /// Waits for an upgrade that an earlier run has started. A node looks healthy while apt only
+    /// downloads, so its maintenance would end too early. A failed upgrade is repeated later.
+    pub(super) fn wait_for_earlier_upgrade(&self, node: &NodeName) -> Result<(), Stop> {
+        let limit = Duration::from_secs(self.options.planned_s.into());
+        if self.options.uses_apt()
+            && let Err(error @ UpgradeError::Unfinished) = upgrade::wait(&self.login, node, limit)
+        {
+            return Err(Stop::new(
+                NOT_BACK,
+                format!("the upgrade of {node}: {error}"),
+            ));
+        }
+        Ok(())
+    }
+
+    fn reboot(&self, number: u64, node: &NodeName, planned: &v1::RolloutNode) -> Result<(), Stop> {
+        let mut job = self.job(number, node, ActionArg::Reboot);
+        // The guest with this command can have moved away since the plan.
+        job.is_own_host =
+            own_host::runs_on_node(&self.client, &self.args.cluster.name, node.as_str())?;
+        if job.is_own_host && job.verify.is_some() {
+            let why =
+                format!("--verify would go down with {node}; run this elsewhere, or without it");
+            return Err(Stop::new(exit::USAGE, why));
+        }
+        if self.evacuation.is_none() {
+            confirm_guests_staying_off(planned)?;
+        }
+
+        print_status(&format!("rebooting {node}"));
+        self.once_allowed(number, node, &job, || {
+            self.confirm_remaining_guests(node)?;
+            // That question can have been open for long.
+            self.ensure_pending(number, node)?;
+            require_finished(
+                self.session
+                    .run(&job, || self.run_reboot(node, job.is_own_host))?,
+            )
+        })?;
+        self.leave_updates(node)
+    }
+
+    /// Asks the node to reboot, and returns an exit code.
+    fn run_reboot(&self, node: &NodeName, is_own_host: bool) -> u8 {
+        if is_own_host {
+            print_status(&format!(
+                "this goes down with {node}; run it again afterwards, to finish"
+            ));
+        }
+        if let Some(command) = &self.options.reboot {
+            return self.run_own(command, node);
+        }
+
+        let Err(error) = upgrade::reboot(&self.login, node) else {
+            return 0;
+        };
+        print_status(&format!("{node}: {}", error_chain(&error)));
+        1
+    }
+
+    /// Skips a node that is back, and was not meant to get its updates. It would never count as done.
+    pub(super) fn leave_updates(&self, name: &NodeName) -> Result<(), Stop> {
+        if !self.options.no_upgrade {
+            return Ok(());
+        }
+
+        let rollout = self.fetch_rollout(true)?;
+        if pending_nodes(&rollout).any(|node| node.name == name.as_str() && node.updates() > 0) {
+            let why = "it is back, and its updates still wait";
+            self.change_rollout(v1::RolloutChange::Skip, vec![name.to_string()], why)?;
+        }
+        Ok(())
+    }
+}
+
+fn refuse(lines: &[String]) -> Stop {
+    print_lines(lines);
+    Stop::new(UNSAFE_UPGRADE, "the upgrade is not safe, and has not begun")
+}
