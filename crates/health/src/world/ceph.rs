@@ -16,12 +16,12 @@ use crate::element::purpose::Purpose;
 use crate::topology::Need;
 
 /// Health checks that often last for months and cost no redundancy
-/// (`doc/rados/operations/health-checks.rst`). They include all that Proxmox VE ignores in its own
-/// rolling restart of Ceph.
+/// (doc/rados/operations/health-checks.rst in Ceph 19.2.9). They include all that Proxmox VE
+/// ignores in its own rolling restart (`%BENIGN_HEALTH_CHECKS` in PVE/Ceph/Services.pm,
+/// pve-manager 9.3.1). It ignores them at any severity, and we only while they are warnings.
 const USUAL: &[&str] = &[
-    "AUTH_INSECURE_GLOBAL_ID_RECLAIM",
-    "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
     "BLUEFS_SPILLOVER",
+    "BLUESTORE_BLUEFS_OVERSIZED",
     "BLUESTORE_DISK_SIZE_MISMATCH",
     "BLUESTORE_NO_PER_PG_OMAP",
     "BLUESTORE_NO_PER_POOL_OMAP",
@@ -41,12 +41,19 @@ const USUAL: &[&str] = &[
     "TOO_FEW_PGS",
 ];
 
-/// Flags that are set before a maintenance, or that only pause scrubbing or cache tiering.
+/// The checks about weak cephx keys. Each cluster that is upgraded to Ceph 19.2.6 or 20.2.4 raises
+/// some, two of them as errors, until its keys are replaced. They cost no availability.
+const WEAK_KEYS_PREFIX: &str = "AUTH_INSECURE_";
+
+/// Flags that are set before a maintenance, or that only pause background work. They are those of
+/// `%BENIGN_OSDMAP_FLAGS` in the same file that Ceph warns of, and `norebalance`, which many admins
+/// set together with `noout`.
 const USUAL_FLAGS: &[&str] = &[
     "noout",
     "norebalance",
     "noscrub",
     "nodeep-scrub",
+    "nosnaptrim",
     "notieragent",
 ];
 
@@ -126,13 +133,14 @@ pub(crate) fn storages<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a 
     own.map(|storage| &storage.id)
 }
 
-/// Whether a raised health check is muted, or a usual and harmless warning.
+/// Whether a raised health check is muted, or usual and harmless.
 pub fn is_usual(name: &str, check: &HealthCheck) -> bool {
     let has_usual_flags = name == "OSDMAP_FLAGS"
         && check
             .flags()
             .is_some_and(|flags| flags.iter().all(|flag| USUAL_FLAGS.contains(flag)));
     check.muted
+        || name.starts_with(WEAK_KEYS_PREFIX)
         || (check.severity == HealthStatus::Warn && (has_usual_flags || USUAL.contains(&name)))
 }
 

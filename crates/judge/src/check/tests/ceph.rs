@@ -508,6 +508,37 @@ fn acceptance_covers_one_check_while_it_is_a_warning() {
 }
 
 #[test]
+fn checks_that_proxmox_ignores_do_not_hold_up_a_reboot() {
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+
+    for (check, severity, summary, answer) in [
+        (
+            "AUTH_INSECURE_SERVICE_TICKETS",
+            HealthStatus::Err,
+            "",
+            Answer::Go,
+        ),
+        (
+            "AUTH_INSECURE_KEYS_ALLOWED",
+            HealthStatus::Warn,
+            "",
+            Answer::Go,
+        ),
+        (
+            "OSDMAP_FLAGS",
+            HealthStatus::Warn,
+            "nosnaptrim flag(s) set",
+            Answer::Go,
+        ),
+        ("AUTH_BAD_CAPS", HealthStatus::Err, "", Answer::Warn),
+    ] {
+        complains(&mut fixture, check, &severity, summary);
+        assert_eq!(reboot(&fixture, "pve-05").answer, answer, "{check}");
+    }
+}
+
+#[test]
 fn stopping_a_manager_warns_only_if_it_is_the_last() {
     let mut fixture = with_ceph();
     for (what, of) in [

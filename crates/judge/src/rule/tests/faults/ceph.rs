@@ -288,6 +288,14 @@ fn health_checks_count_by_their_harm() {
         ("PG_DAMAGED", Err, "1 pg inconsistent", true, Working, &[]),
         ("PG_DEGRADED", Warn, "2 pgs degraded", false, Degraded, &[]),
         (
+            "AUTH_INSECURE_SERVICE_TICKETS",
+            Err,
+            "",
+            false,
+            Working,
+            &[],
+        ),
+        (
             "OSDMAP_FLAGS",
             Warn,
             "noout flag(s) set",
