@@ -60,7 +60,12 @@ fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
 fn health_check_reason(case: &Case<'_>, name: &str, check: &HealthCheck) -> Reason {
     let subject = Element::Ceph(name.to_owned());
     let words = Words::from(OnCeph::Check(name, check));
-    if is_usual(name, check) {
+
+    // With these flags, Ceph does not notice that an OSD goes or returns. So a mute does not excuse
+    // them (`classify_health_checks` in PVE/Ceph/Services.pm, pve-manager 9.3.1).
+    let flags = check.flags().unwrap_or_default();
+    let freezes_osds = flags.contains(&"noup") || flags.contains(&"nodown");
+    if is_usual(name, check) && !freezes_osds {
         return Reason::note(
             ReasonKind::CephHealth,
             subject,

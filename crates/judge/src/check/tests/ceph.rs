@@ -539,6 +539,26 @@ fn checks_that_proxmox_ignores_do_not_hold_up_a_reboot() {
 }
 
 #[test]
+fn mute_does_not_hide_flags_that_freeze_the_osds() {
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+
+    for (flags, answer) in [
+        ("noout,noup", Answer::Warn),
+        ("nodown", Answer::Warn),
+        ("nobackfill", Answer::Go),
+    ] {
+        let summary = format!("{flags} flag(s) set");
+        complains(&mut fixture, "OSDMAP_FLAGS", &HealthStatus::Warn, &summary);
+        fixture.edit_all(|_, report| {
+            let health = value(&mut report.ceph).health.as_mut().unwrap();
+            health.checks.get_mut("OSDMAP_FLAGS").unwrap().muted = true;
+        });
+        assert_eq!(reboot(&fixture, "pve-05").answer, answer, "{flags}");
+    }
+}
+
+#[test]
 fn stopping_a_manager_warns_only_if_it_is_the_last() {
     let mut fixture = with_ceph();
     for (what, of) in [
