@@ -262,8 +262,11 @@ fn queued_command_blocker(
 }
 
 /// Whether an HA command affects this node, or one of the services on it.
+///
+/// A command is a line of words, or JSON for a migration with options (`update_crm_commands` in
+/// PVE/HA/Manager.pm). No name contains a quote, so splitting at quotes finds the names in both.
 fn command_affects_node(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bool {
-    let mut words = command.split_whitespace();
+    let mut words = command.split(|sign: char| sign.is_whitespace() || sign == '"');
     let arms_or_disarms = words.next().is_some_and(|verb| verb.ends_with("arm-ha"));
     if arms_or_disarms && !here.is_empty() {
         return true;

@@ -220,6 +220,14 @@ fn queued_ha_command_blocks_affected_nodes() {
         ("disarm-ha freeze", Answer::NoGo),
         ("enable-node-maintenance pve-03", Answer::NoGo),
         ("migrate vm:200 pve-01", Answer::Go),
+        (
+            r#"{"node":"pve-01","sid":"vm:100","task":"migrate"}"#,
+            Answer::NoGo,
+        ),
+        (
+            r#"{"node":"pve-03","sid":"vm:200","task":"migrate"}"#,
+            Answer::NoGo,
+        ),
     ] {
         let mut fixture = with(&ServiceState::Started);
         fixture.edit_all(|_, report| value(&mut report.ha).commands = vec![command.to_owned()]);
