@@ -52,6 +52,12 @@ impl Packages {
         self.is_ha_manager_at_least([5, 1, 3])
     }
 
+    /// Whether a disarmed LRM exits at a shutdown. Before, it waited until HA was armed again
+    /// (`shutdown_request` in PVE/HA/LRM.pm).
+    pub fn ha_exits_while_disarmed(&self) -> Option<bool> {
+        self.is_ha_manager_at_least([5, 2, 3])
+    }
+
     fn is_ha_manager_at_least(&self, at_least: [u32; 3]) -> Option<bool> {
         let version = self.versions.get("pve-ha-manager")?;
         let numbers = version.split(|letter: char| !letter.is_ascii_digit());

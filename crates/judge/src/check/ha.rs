@@ -10,7 +10,7 @@ use crate::request::Action;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use facts::name::NodeName;
-use facts::proxmox::ha::{Armed, Ha, HaNodeState, HaService, ServiceState};
+use facts::proxmox::ha::{Armed, Ha, HaNodeState, HaService, LrmMode, ServiceState};
 use facts::proxmox::packages::Packages;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -220,13 +220,24 @@ fn is_in_transit(service: &HaService) -> bool {
 }
 
 /// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
-/// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will.
+/// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will. A
+/// newer LRM does not wait once it is disarmed itself.
 fn hanging_shutdown_blocker(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
 ) -> Option<Reason> {
     if ha.manager.as_ref()?.active_services(name) == Some(0) {
+        return None;
+    }
+
+    let packages = case.node(name).and_then(|node| node.packages());
+    if ha
+        .lrm
+        .get(name)
+        .is_some_and(|lrm| lrm.mode == Some(LrmMode::Disarm))
+        && packages.and_then(Packages::ha_exits_while_disarmed) == Some(true)
+    {
         return None;
     }
 

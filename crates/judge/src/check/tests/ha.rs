@@ -214,6 +214,30 @@ fn ha_disarmed_in_ignore_mode_blocks_a_reboot() {
 }
 
 #[test]
+fn newer_lrm_does_not_hang_while_it_is_disarmed() {
+    use facts::proxmox::ha::LrmMode;
+
+    for (version, mode, answer) in [
+        ("5.2.2", LrmMode::Disarm, Answer::NoGo),
+        ("5.2.3", LrmMode::Disarm, Answer::Warn),
+        ("5.2.3", LrmMode::Active, Answer::NoGo),
+    ] {
+        let mut fixture = disarmed(&ServiceState::Started);
+        fixture.edit_all(|_, report| {
+            let versions = &mut value(&mut report.packages).versions;
+            versions.insert("pve-ha-manager".to_owned(), version.to_owned());
+            let lrms = &mut value(&mut report.ha).lrm;
+            lrms.entry(name("pve-03")).or_default().mode = Some(mode.clone());
+        });
+        assert_eq!(
+            reboot(&fixture, "pve-03").answer,
+            answer,
+            "{version} {mode}"
+        );
+    }
+}
+
+#[test]
 fn queued_ha_command_blocks_affected_nodes() {
     for (command, answer) in [
         ("migrate vm:100 pve-01", Answer::NoGo),
