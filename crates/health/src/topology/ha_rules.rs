@@ -81,7 +81,7 @@ impl<'a> HaRules<'a> {
 
         // Every check sees all rules, also those that another check drops.
         let nodes = Vec::from_iter(ha.nodes());
-        let mut dropped = rules.invalid_node_rules(nodes.len());
+        let mut dropped = rules.invalid_node_rules(&nodes);
         dropped.extend(rules.invalid_resource_rules());
         dropped.extend(rules.conflicting_bundle_rules());
         dropped.extend(rules.rules_with_too_few_nodes(&nodes));
@@ -209,7 +209,7 @@ impl<'a> HaRules<'a> {
     }
 
     /// Finds node rules that share a service, avoid every node, or rank the nodes to avoid.
-    fn invalid_node_rules(&self, node_count: usize) -> BTreeSet<RuleId<'a>> {
+    fn invalid_node_rules(&self, cluster: &[&NodeName]) -> BTreeSet<RuleId<'a>> {
         let mut invalid = BTreeSet::new();
         let mut owners = BTreeMap::new();
         for rule in &self.node_rules {
@@ -220,7 +220,7 @@ impl<'a> HaRules<'a> {
             }
 
             let is_ranked = rule.priorities.values().any(|priority| *priority > 0);
-            if rule.is_negative && (is_ranked || rule.priorities.len() >= node_count) {
+            if rule.is_negative && (is_ranked || rule.preferred_nodes(cluster).is_empty()) {
                 invalid.insert(rule.id);
             }
         }

@@ -121,6 +121,9 @@ fn negative_node_affinity_allows_the_other_nodes() {
     let stuck = judge(rules, &avoiding("pve-02,pve-03"));
     expect(&stuck, Answer::NoGo, ReasonKind::ServiceStuck);
 
+    let stuck = judge(rules, &avoiding("pve-02,pve-03,removed"));
+    expect(&stuck, Answer::NoGo, ReasonKind::ServiceStuck);
+
     let mut fixture = migrating(stock(3));
     rules(&mut fixture, &avoiding("pve-02"));
     fixture.edit("pve-02", |report| {
