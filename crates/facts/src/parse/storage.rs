@@ -237,6 +237,11 @@ mod tests {
     const RRD_8: &str = include_str!("../../fixtures/storage/written-pve8-rrd");
     const JOBS: &str = include_str!("../../fixtures/storage/written-replication.cfg");
 
+    #[test]
+    fn nvme_over_fabrics_is_always_shared() {
+        assert_eq!(whole(parse("nvmeof: san\n"))[0].is_shared(), Some(true));
+    }
+
     #[track_caller]
     fn whole<T>(parsed: Result<Parsed<T>, Unreadable>) -> T {
         let parsed = parsed.unwrap();

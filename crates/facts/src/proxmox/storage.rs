@@ -87,8 +87,7 @@ impl StorageConfig {
         match &self.kind {
             // LINSTOR's plugin is not part of Proxmox VE, which still treats it as shared.
             StorageKind::Other(kind) if kind == "drbd" => Some(true),
-            // It is not confirmed that Proxmox VE treats `nvmeof` as shared.
-            StorageKind::Other(_) | StorageKind::NvmeOverFabrics => self.shared,
+            StorageKind::Other(_) => self.shared,
             kind if kind.is_always_shared() => Some(true),
             _ => Some(self.shared == Some(true)),
         }
