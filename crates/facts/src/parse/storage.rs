@@ -48,7 +48,10 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
 }
 
 fn read_storage(section: &Section<'_>, bad_lines: &mut BadLines) -> StorageConfig {
-    let nodes = section.nodes("nodes", bad_lines);
+    // `pvesm set` writes a list of nodes for `local`, but `parse_config` drops it again.
+    let nodes = section
+        .nodes("nodes", bad_lines)
+        .filter(|_| section.id != "local");
     let server = ["server", "monhost", "portal", "portals"]
         .iter()
         .find_map(|key| section.text(key));
@@ -240,6 +243,17 @@ mod tests {
     #[test]
     fn nvme_over_fabrics_is_always_shared() {
         assert_eq!(whole(parse("nvmeof: san\n"))[0].is_shared(), Some(true));
+    }
+
+    #[test]
+    fn local_is_on_every_node() {
+        let storages = whole(parse(
+            "dir: local\n\tnodes pve1\n\ndir: own\n\tnodes pve1\n",
+        ));
+        let other = NodeName::new("pve2").unwrap();
+
+        assert!(storages[0].is_for(&other));
+        assert!(!storages[1].is_for(&other));
     }
 
     #[track_caller]
