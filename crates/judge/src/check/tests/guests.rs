@@ -649,3 +649,25 @@ fn pending_local_iso_blocks_a_migration() {
         assert_eq!(reboot(&fixture, "pve-01").answer, answer, "{storage}");
     }
 }
+
+#[test]
+fn local_disk_of_another_vendors_storage_does_not_migrate() {
+    let mut fixture = migrating(stock(3));
+    fixture.edit_all(|_, report| {
+        let storages = value(&mut report.storage).configured.as_mut().unwrap();
+        storages.extend(
+            parse::storage::parse("novel: fast\n\tshared 0\n")
+                .unwrap()
+                .value,
+        );
+    });
+    ha_guest(
+        &mut fixture,
+        "pve-01",
+        "vm:101",
+        "scsi0: fast:vm-101-disk-0",
+    );
+
+    let verdict = reboot(&fixture, "pve-01");
+    assert_eq!(verdict.answer, Answer::NoGo, "{}", verdict.sentence());
+}

@@ -318,8 +318,11 @@ impl Fit<'_> {
 
     /// Checks that a migration can copy a local volume.
     fn check_local_volume_copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
-        if disk.cdrom || self.local_storage(disk).is_none() {
-            return None;
+        let storage = self.local_storage(disk).filter(|_| !disk.cdrom)?;
+
+        // Proxmox VE copies volumes only from its own kinds of local storage.
+        if matches!(storage.kind, StorageKind::Other(_)) {
+            return Some((Cause::LocalDisk(disk.slot.clone()), Refused));
         }
 
         let owner = volume_owner(config.volume_name(disk)?)?;
