@@ -59,14 +59,21 @@ impl Packages {
     }
 
     fn is_ha_manager_at_least(&self, at_least: [u32; 3]) -> Option<bool> {
-        let version = self.versions.get("pve-ha-manager")?;
-        let numbers = version.split(|letter: char| !letter.is_ascii_digit());
-        Some(
-            numbers
-                .map_while(|number| number.parse::<u32>().ok())
-                .ge(at_least),
-        )
+        Some(is_at_least(self.versions.get("pve-ha-manager")?, at_least))
     }
+
+    /// Whether guests have an identity in their configuration, which an older node would lose
+    /// (`MIN_PVE_MANAGER_VERSION` in PVE/GuestIdentity.pm, pve-guest-common 6.0.16).
+    pub fn has_guest_identities(&self) -> Option<bool> {
+        Some(is_at_least(self.manager_version.as_ref()?, [9, 2, 33]))
+    }
+}
+
+fn is_at_least(version: &str, at_least: [u32; 3]) -> bool {
+    let numbers = version.split(|letter: char| !letter.is_ascii_digit());
+    numbers
+        .map_while(|number| number.parse::<u32>().ok())
+        .ge(at_least)
 }
 
 /// A package whose installation or removal dpkg has not finished.

@@ -671,3 +671,25 @@ fn local_disk_of_another_vendors_storage_does_not_migrate() {
     let verdict = reboot(&fixture, "pve-01");
     assert_eq!(verdict.answer, Answer::NoGo, "{}", verdict.sentence());
 }
+
+#[test]
+fn node_without_guest_identities_might_refuse_a_migration() {
+    for (here, there, answer) in [
+        ("9.2.33", "9.2.32", Answer::Warn),
+        ("9.2.32", "9.2.33", Answer::Go),
+        ("9.2.32", "9.2.11", Answer::Go),
+        ("9.2.40", "9.2.33", Answer::Go),
+    ] {
+        let mut fixture = migrating(stock(3));
+        for (node, version) in [("pve-01", here), ("pve-02", there), ("pve-03", there)] {
+            fixture.edit(node, |report| {
+                value(&mut report.packages).manager_version = Some(version.to_owned());
+            });
+        }
+        assert_eq!(
+            reboot(&fixture, "pve-01").answer,
+            answer,
+            "{here} to {there}"
+        );
+    }
+}

@@ -64,6 +64,8 @@ pub enum Cause {
         wanted: QemuVersion,
         installed: QemuVersion,
     },
+    /// The node's Proxmox VE is too old for a guest that has an identity.
+    OldProxmox,
     /// The node has none of the CPUs in the VM's `affinity`.
     PinnedCpus,
     LocalIso(String),
@@ -177,6 +179,7 @@ impl fmt::Display for Obstacle {
             Cause::OldQemu { wanted, installed } => {
                 write!(f, "it needs QEMU {wanted}, and {node} has {installed}")
             }
+            Cause::OldProxmox => write!(f, "Proxmox VE on {node} is older than 9.2.33"),
             Cause::PinnedCpus => write!(f, "it is pinned to CPUs that {node} does not have"),
             Cause::LocalIso(slot) => {
                 write!(f, "its drive {slot} holds an image from local storage")

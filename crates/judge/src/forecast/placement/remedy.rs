@@ -38,7 +38,7 @@ impl Obstacle {
             Cause::NoKvm => {
                 format!("Enable virtualisation in the firmware of {node}, or {elsewhere}.")
             }
-            Cause::OldQemu { .. } => format!("Upgrade {node} first."),
+            Cause::OldQemu { .. } | Cause::OldProxmox => format!("Upgrade {node} first."),
             Cause::LocalIso(slot) => format!("Eject the image from {slot}."),
             Cause::MissingFile { slot, name } => {
                 format!("Restore {name}, or remove it from {slot}.")

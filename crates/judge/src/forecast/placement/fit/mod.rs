@@ -140,7 +140,7 @@ impl Fit<'_> {
         }
 
         let current = self.current;
-        let mut found = vec![self.check_clipboard()];
+        let mut found = vec![self.check_clipboard(), self.check_identity()];
         for device in &current.passthrough {
             found.push(only_if_refused(self.check_passthrough_device(device)));
         }
@@ -158,6 +158,15 @@ impl Fit<'_> {
             }
         }
         worst_obstacle(found)
+    }
+
+    /// Checks that the destination can keep the guest's identity (`assert_node_supports_identity`
+    /// in PVE/GuestIdentity.pm, pve-guest-common 6.0.16). A guest gets one with its first change on
+    /// a newer node. The agent does not read it, so the refusal is only possible.
+    fn check_identity(&self) -> Found {
+        let is_here = self.from.packages()?.has_guest_identities()?;
+        let is_there = self.destination?.packages()?.has_guest_identities()?;
+        (is_here && !is_there).then_some((Cause::OldProxmox, Possible))
     }
 
     /// Checks the start on the destination, and tells whether a pending change is at fault.
