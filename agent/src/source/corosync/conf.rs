@@ -332,12 +332,10 @@ fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
 
 /// Returns `totem.ip_version`, or corosync's default for the transport.
 pub(crate) fn ip_version(conf: &CorosyncConf) -> &str {
-    let is_knet = conf
-        .totem
-        .transport
-        .as_ref()
-        .is_none_or(|transport| transport == "knet");
-    let default = if is_knet { "ipv6-4" } else { "ipv4" };
+    let default = match conf.totem.transport.as_deref() {
+        Some("udp") => "ipv4",
+        _ => "ipv6-4",
+    };
     conf.totem.ip_version.as_deref().unwrap_or(default)
 }
 
@@ -492,6 +490,15 @@ mod tests {
         assert_eq!((host.name.as_str(), host.address), ("localhost", None));
         let without_cluster_copy = [(LOCAL, CONF), name, (PMXCFS, ""), ("etc/pve/.members", "")];
         assert!(start(&without_cluster_copy).host.is_some());
+    }
+
+    #[test]
+    fn only_multicast_defaults_to_ipv4() {
+        for (transport, version) in [("knet", "ipv6-4"), ("udpu", "ipv6-4"), ("udp", "ipv4")] {
+            let mut conf = CorosyncConf::default();
+            conf.totem.transport = Some(transport.to_owned());
+            assert_eq!(ip_version(&conf), version, "{transport}");
+        }
     }
 
     #[test]
