@@ -463,12 +463,23 @@ fn boots_port_vlans_aliases_and_altnames() {
         bridge-vids 2-4094 / bridge-pvid 5
         iface nic1 / bridge-access 7
         iface nic2 / bridge-vids 20-30 10 25-35 / bridge-allow-untagged no
-        +vlan9 inet static / netmask 255.255.0.0 / address 10.9.0.1 / vlan-raw-device vmbr0 / mtu 9000
+        +vlan9 inet static / address 10.9.0.1 / netmask 255.255.0.0 / vlan-raw-device vmbr0 / mtu 9000
         iface vlan9 inet6 static / address fd00::1 / netmask 64 / gateway fe80::1 / metric 5
         +vlan9:1 / address 10.8.0.1/24
         allow-hotplug nic3 / iface nic3 / address 10.3.0.1/24
         +nic7.5 / address 10.7.0.1/24",
     ));
+}
+
+#[test]
+fn netmask_belongs_to_the_address_before_it() {
+    let state = booted(
+        "+nic0 / netmask 255.255.0.0 / address 10.9.0.1
+        +nic1 / address 10.1.0.1/24 / address 10.2.0.1 / netmask 255.255.0.0",
+    );
+
+    assert!(state.contains("nic0 10.9.0.1/32"), "{state}");
+    assert!(state.contains("nic1 10.1.0.1/24 10.2.0.1/16"), "{state}");
 }
 
 #[test]

@@ -6,12 +6,14 @@ use super::options::parse_ip;
 use crate::network::interfaces::{ConfAddress, Interface};
 use crate::text::{BadLine, Line};
 
-/// The address options of the current stanza. They come in any order: the second `netmask` belongs
-/// to the second `address`.
+/// The address options of the current stanza.
+///
+/// A `netmask` belongs to the `address` before it, and is dropped if there is none
+/// (`_add_to_iface_config` in ifupdown/networkinterfaces.py, ifupdown2 3.9.0). The second
+/// `pointopoint` belongs to the second `address`, wherever it stands.
 #[derive(Default)]
 pub(super) struct Addressing {
     addresses: Vec<ConfAddress>,
-    netmasks: Vec<Option<u8>>,
     peers: Vec<Option<IpAddr>>,
     gateways: Vec<IpAddr>,
     metric: Option<u32>,
@@ -25,7 +27,11 @@ impl Addressing {
                 let bad = || BadLine::new(line, "it is not an IP address");
                 self.addresses.push(parse_address(value).ok_or_else(bad)?);
             }
-            "netmask" => self.netmasks.push(parse_prefix_len(value)),
+            "netmask" => {
+                if let Some(last) = self.addresses.last_mut() {
+                    last.prefix_len = last.prefix_len.or(parse_prefix_len(value));
+                }
+            }
             "pointopoint" => self
                 .peers
                 .push(parse_address(value).map(|peer| peer.address)),
@@ -36,13 +42,11 @@ impl Addressing {
         Ok(())
     }
 
-    /// Pairs each address with its netmask and peer, and adds the addresses and gateways to the
-    /// interface.
+    /// Pairs each address with its peer, and adds the addresses and gateways to the interface.
     pub(super) fn add_to(self, interface: &mut Interface) {
         let details = interface.details.get_or_insert_default();
-        let (mut netmasks, mut peers) = (self.netmasks.into_iter(), self.peers.into_iter());
+        let mut peers = self.peers.into_iter();
         for mut address in self.addresses {
-            address.prefix_len = address.prefix_len.or(netmasks.next().flatten());
             address.peer = peers.next().flatten();
             interface.addresses.push(address.address);
             details.addresses.push(address);
