@@ -201,7 +201,10 @@ fn own_start_failure(name: &str, unit: &Unit) -> Option<UnitStart> {
         (Unit::NotFound, "device" | "scope" | "slice" | "swap") => None,
         (Unit::NotFound, _) => Some(UnitStart::NotInstalled),
         (Unit::Loaded(file), "service") => match file.start_commands {
-            0 if !file.has_other_work => Some(UnitStart::Invalid),
+            // Without a start command, the default type is `oneshot`.
+            0 if !file.has_other_work || !matches!(file.kind.as_str(), "" | "oneshot") => {
+                Some(UnitStart::Invalid)
+            }
             2.. if file.kind != "oneshot" => Some(UnitStart::Invalid),
             _ => None,
         },
@@ -409,4 +412,29 @@ fn shortest_cycle<'a>(order: &Order<'a>, first: &'a str) -> Option<Vec<String>> 
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_oneshot_services_can_lack_a_start_command() {
+        for (kind, failure) in [
+            ("", None),
+            ("oneshot", None),
+            ("forking", Some(UnitStart::Invalid)),
+        ] {
+            let unit = Unit::Loaded(Box::new(UnitFile {
+                kind: kind.to_owned(),
+                has_other_work: true,
+                ..UnitFile::default()
+            }));
+            assert_eq!(
+                own_start_failure("pvedaemon.service", &unit),
+                failure,
+                "{kind}"
+            );
+        }
+    }
 }
