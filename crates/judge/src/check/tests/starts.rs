@@ -228,6 +228,27 @@ fn trunk_keeps_the_vlans_that_it_has_now() {
 }
 
 #[test]
+fn trunk_needs_a_vlan_aware_bridge() {
+    let mut fixture = migrating(trunk(ACTIVE_BACKUP));
+    fixture.edit_all(|_, report| card(report).vlan = None);
+    for node in ["pve-02", "pve-03"] {
+        fixture.edit(node, |report| {
+            for link in value(&mut report.links) {
+                link.vlan_filtering = link.vlan_filtering.and(Some(false));
+            }
+            value(&mut report.bridges)[0].vlan_filtering = Some(false);
+        });
+    }
+
+    let fixture = with_guest(&fixture, "vm:110", "net0: bridge=vmbr0,trunks=30", true);
+    let told = told(&fixture, Action::Reboot);
+    assert!(
+        told.starts_with("NO-GO") && told.contains("does not have"),
+        "{told}"
+    );
+}
+
+#[test]
 fn stopped_firewall_warns_if_the_boot_starts_it() {
     let mut fixture = stock(3);
     fixture.edit("pve-01", |report| {

@@ -100,8 +100,15 @@ impl Fit<'_> {
         let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
         let destination = self.destination?;
 
+        // A start fails if a Linux bridge cannot filter the trunks (`tap_plug` in PVE/Network.pm).
+        let is_aware = |node: &FreshNode<'_>| node.link(&bridge)?.vlan_filtering;
+        let is_refused = is_aware(self.from) == Some(true) && is_aware(destination) == Some(false);
+
         let mut found = Vec::new();
         for Trunked { purpose, is_named } in self.placement.trunked_vlans(self.from, card) {
+            if is_refused {
+                return Some((Cause::Absent(purpose), NoStart));
+            }
             if self.drops_tagged_frames(destination, &bridge, &purpose)
                 && !self.drops_tagged_frames(self.from, &bridge, &purpose)
             {
