@@ -19,8 +19,9 @@ const MOUNT_POINT: &str = "etc/pve";
 /// The start time of pmxcfs, and its count of the writes to one file.
 type Version = (i64, u64);
 
-/// The last text of each file whose writes pmxcfs counts. Each reading would be several requests to it.
-/// Proxmox VE's own daemons trust the same counters (pve-cluster 9, `PVE::Cluster::cfs_read_file`).
+/// The last text of each file whose writes pmxcfs counts. Each reading would be several requests to
+/// it. Proxmox VE's own daemons trust the same counters (pve-cluster 9.1.17,
+/// `PVE::Cluster::cfs_read_file`).
 #[derive(Debug, Default)]
 pub(super) struct Texts(Mutex<BTreeMap<String, (Version, Option<String>)>>);
 

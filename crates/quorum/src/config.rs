@@ -1,7 +1,8 @@
 //! corosync's quorum options, and the combinations that corosync refuses to start with.
 //!
-//! The checks run in the same order as in `votequorum_readconfig`. The order matters: some options
-//! disable others, which affects the combinations that are rejected later.
+//! The checks run in the same order as in `votequorum_readconfig` (exec/votequorum.c, corosync
+//! 3.2.0). The order matters: some options disable others, which affects the combinations that are
+//! rejected later.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! Decides which partition the qdevice votes for, like corosync-qnetd(8) (qnetd-algo-ffsplit.c and
-//! qnetd-algo-lms.c). Assumes that every node reaches qnetd and that no heuristics are set.
+//! qnetd-algo-lms.c in corosync-qdevice 3.0.5). Assumes that every node reaches qnetd and that no
+//! heuristics are set.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -91,7 +92,7 @@ pub fn votes_for(
 }
 
 /// Whether ffsplit votes for `part`: it has more than half of the configured nodes, or exactly half
-/// and wins the tie.
+/// and wins the tie (`qnetd_algo_ffsplit_partition_cmp`).
 fn ffsplit_votes_for(
     tie_breaker: TieBreaker,
     part: &BTreeSet<NodeId>,
@@ -119,7 +120,9 @@ fn ffsplit_votes_for(
     tie_breaker.prefers(part, configured)
 }
 
-/// Whether lms votes for `part`: it is the largest partition, or wins the tie among the largest.
+/// Whether lms votes for `part`: it is the largest partition, or wins the tie among the largest
+/// (`do_lms_algorithm`). If a node id breaks the tie, qnetd gives the vote only to that node. That
+/// looks unintended, so we give it to the whole partition.
 fn lms_votes_for(
     tie_breaker: TieBreaker,
     part: &BTreeSet<NodeId>,

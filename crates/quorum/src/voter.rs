@@ -1,8 +1,9 @@
 //! The votequorum state machine of one node.
 //!
-//! Follows the decisions of exec/votequorum.c, but not its text. Nodes exchange their votes and
-//! flags in messages, which trigger a recount. Results persist: the needed votes do not decrease by
-//! themselves, `wait_for_all` latches, and the tie-breaker depends on the previous membership.
+//! Follows the decisions of exec/votequorum.c in corosync 3.2.0, but not its text. Nodes exchange
+//! their votes and flags in messages, which trigger a recount. Results persist: the needed votes do
+//! not decrease by themselves, `wait_for_all` latches, and the tie-breaker depends on the previous
+//! membership.
 
 mod resume;
 
@@ -422,7 +423,8 @@ impl Voter {
         majority(expected).max(majority(total)).max(floor)
     }
 
-    /// Decides whether this node is quorate (`are_we_quorate`).
+    /// Decides whether this node is quorate (`are_we_quorate`). The qdevice's `master_wins` is left
+    /// out. It can only add quorum.
     fn update_quorate(&mut self, total: u32) {
         let expected = self.own_state().expected_votes;
         let needed = u32::from(self.quorum);

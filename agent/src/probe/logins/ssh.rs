@@ -1,4 +1,8 @@
 //! Logs in at one node in the way of a migration.
+//!
+//! The two logins and their options follow `get_ssh_info` and `ssh_info_to_ssh_opts` in
+//! PVE/SSHInfo.pm (pve-cluster 9.1.17), and `prepare_local_cluster_checks` in
+//! PVE/AbstractMigrate.pm (pve-guest-common 6.0.16).
 
 use std::net::IpAddr;
 

@@ -32,7 +32,9 @@ pub(crate) fn stopped_unit(host: &Host) -> Option<&'static str> {
     stopped_proxmox_unit(host)
 }
 
-/// This is polled, so it reads nothing from `/etc/pve` while the daemons run.
+/// Which of the two daemons applies the rules follows `is_enabled_and_not_nftables` in
+/// PVE/Firewall.pm, pve-firewall 6.0.9. This is polled, so it reads nothing from `/etc/pve` while
+/// the daemons run.
 fn stopped_proxmox_unit(host: &Host) -> Option<&'static str> {
     let has_nftables = host.exists(NFTABLES_PROGRAM);
     let is_nftables_stopped = has_nftables && !host.exists(NFTABLES_RUNS);

@@ -1,5 +1,10 @@
 //! Finds the next kernel, and reads the state of the boot loader. It never mounts an EFI system
 //! partition (ESP), and looks into one only if it is mounted already.
+//!
+//! GRUB's own menu is in `/boot`, and tells the next kernel. The menus of proxmox-boot-tool are on
+//! the ESPs, so its choice has to be worked out from the files that it reads. That follows
+//! src/proxmox-boot/functions and zz-proxmox-boot in proxmox-kernel-helper 8.1.0. The version of
+//! Proxmox VE 9 was not compared.
 
 use std::io::Read as _;
 
@@ -18,7 +23,8 @@ const GRUB_MENU: &str = "boot/grub/grub.cfg";
 const ESP_LIST: &str = "etc/kernel/proxmox-boot-uuids";
 const PIN: &str = "etc/kernel/proxmox-boot-pin";
 const NEXT_BOOT_PIN: &str = "etc/kernel/next-boot-pin";
-/// Each `proxmox-boot-tool refresh` and each new kernel writes this file again, before the ESPs.
+/// Each `proxmox-boot-tool refresh` and each new kernel writes this file again, before the ESPs
+/// (proxmox-auto-removal).
 const REFRESHED: &str = "etc/apt/apt.conf.d/76pveconf";
 /// The vendor id of the firmware's own variables.
 const EFI_GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
@@ -144,7 +150,7 @@ fn configured_arguments(files: &mut Files<'_>, loader: &Loader) -> Result<String
 }
 
 /// Returns the kernel that boots next: the pinned one if it is installed, or else the newest that
-/// the loader offers.
+/// the loader offers (`kernel_keep_versions` and `update_esp_func`).
 fn pinned_or_newest(
     files: &mut Files<'_>,
     kernels: &Kernels,
@@ -224,7 +230,8 @@ fn has_unapplied_pin(host: &Host) -> bool {
     }
 }
 
-/// Returns whether the ESP has a fallback loader (`BOOTX64.EFI`) that GRUB's updates leave out.
+/// Returns whether the ESP has a fallback loader (`BOOTX64.EFI`) that GRUB's updates leave out
+/// (`check_bootloader` in PVE/CLI/pve8to9.pm, pve-manager 9.3.1).
 fn has_stale_fallback(files: &mut Files<'_>) -> Result<bool, NotRead> {
     let names = files.list_dir("boot/efi/EFI/BOOT")?;
     if !names

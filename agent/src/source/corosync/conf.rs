@@ -1,5 +1,10 @@
 //! Reads both copies of corosync.conf, and checks what pmxcfs and corosync would find at the next
 //! boot.
+//!
+//! A running corosync has read its file and its key long ago, so neither shows whether it would
+//! start again. `corosync -t` tests the syntax. The key, the names and the ports are looked up
+//! here, as exec/totemconfig.c in corosync 3.2.0 does it. Only the collector can compare them with
+//! the other nodes.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -28,7 +33,8 @@ pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL, DRAFT];
 const DEFAULT_KEY: &str = "/etc/corosync/authkey";
 const PMXCFS: &str = "usr/bin/pmxcfs";
 const PID_FILE: &str = "run/corosync.pid";
-/// The shortest key that corosync accepts.
+/// The shortest key that corosync accepts (`read_keyfile`, with the limits in libknet.h of
+/// kronosnet 1.36).
 const MIN_KEY_BYTES: u64 = 128;
 /// Corosync ignores the rest of a longer key.
 const MAX_KEY_BYTES: u64 = 4096;
@@ -185,8 +191,8 @@ fn run_corosync_test(host: &Host, text: &str, start: &mut NextStart) -> Result<(
     Ok(())
 }
 
-/// Returns the path and the state of corosync's key file, or `None` if the configuration needs
-/// none.
+/// Returns the path and the state of corosync's key file, or `None` if the configuration needs none
+/// (`totem_config_keyread`).
 fn inspect_key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
     let path = setting(conf, "totem.keyfile");
     let is_inline = path.is_none() && setting(conf, "totem.key").is_some();
@@ -314,7 +320,8 @@ fn find_running_ports(
     Ok(())
 }
 
-/// Looks up the host name of the next boot as pmxcfs does.
+/// Looks up the host name of the next boot as pmxcfs does (`lookup_node_ip` in src/pmxcfs/pmxcfs.c,
+/// pve-cluster 9.1.17).
 fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
     for path in ["etc/hostname", "proc/sys/kernel/hostname"] {
         let text = host.read(path)?.map(|raw| raw.text).unwrap_or_default();
@@ -330,7 +337,8 @@ fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
     Ok(None)
 }
 
-/// Returns `totem.ip_version`, or corosync's default for the transport.
+/// Returns `totem.ip_version`, or corosync's default for the transport
+/// (`totem_config_get_ip_version`).
 pub(crate) fn ip_version(conf: &CorosyncConf) -> &str {
     let default = match conf.totem.transport.as_deref() {
         Some("udp") => "ipv4",

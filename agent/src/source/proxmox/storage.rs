@@ -39,7 +39,8 @@ const MAX_ISCSI_SESSIONS: usize = 256;
 /// The interval between reads if a storage depends on the network.
 const REMOTE_INTERVAL: Duration = Duration::from_secs(20);
 /// A storage is inactive if its row is this much older than the node's newest. pvestatd gives all
-/// rows of a round the time at which the round began, so a slow round causes no lag.
+/// rows of a round the time at which the round began, so a slow round causes no lag
+/// (`update_storage_status` in PVE/Service/pvestatd.pm, pve-manager 9.3.1).
 const MAX_LAG_S: i64 = 30;
 /// The age of the newest row up to which it shows that all storages are active.
 const MAX_AGE_OF_GOOD_NEWS_S: i64 = 120;

@@ -11,7 +11,8 @@ pub use quorum::conf::{
 
 use crate::name::{LinkNumber, NodeName};
 
-/// The default port of link 0. Each further link has the next one.
+/// The default port of link 0. Each further link has the next one (`configure_link_params` in
+/// exec/totemconfig.c, corosync 3.2.0).
 const FIRST_PORT: u16 = 5405;
 
 /// The certificates that corosync-qdevice needs for TLS.
@@ -120,8 +121,9 @@ pub struct HostName {
     pub address: Option<IpAddr>,
 }
 
-/// Returns the cipher and the hash that corosync uses. `setting` looks up a key such as
-/// `totem.secauth`.
+/// Returns the cipher and the hash that corosync uses (`totem_get_crypto` in exec/totemconfig.c,
+/// corosync 3.2.0). The default is that of Proxmox's build, which has `--enable-unencrypted`.
+/// `setting` looks up a key such as `totem.secauth`.
 pub fn encryption<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> (&'a str, &'a str) {
     let (cipher, hash) = match setting("totem.secauth") {
         Some("on") => ("aes256", "sha256"),

@@ -92,7 +92,8 @@ pub fn is_guest_interface(name: &str) -> bool {
     guest_of_interface(name).is_some()
 }
 
-/// Returns the guest that Proxmox VE creates this interface for: 100 for `tap100i0`.
+/// Returns the guest that Proxmox VE creates this interface for: 100 for `tap100i0`. The firewall's
+/// names are from `$compute_fwbr_names` in PVE/Network.pm, pve-common 9.2.15.
 pub fn guest_of_interface(name: &str) -> Option<u32> {
     /// The text before the guest's id, and the letter between the id and the card's number.
     const PATTERNS: [(&str, char); 6] = [

@@ -1,4 +1,5 @@
-//! `/proc/net/bonding/<bond>`, as kernels 3.x to 6.x print it (drivers/net/bonding/bond_procfs.c).
+//! `/proc/net/bonding/<bond>`, as kernels 3.x to 6.x print it (drivers/net/bonding/bond_procfs.c,
+//! compared with Linux 6.12).
 //!
 //! The file has a header, an LACP section in mode 802.3ad, and one block per port. The LACP
 //! addresses, the active aggregator and the ports' PDUs are shown only with CAP_NET_ADMIN. Without

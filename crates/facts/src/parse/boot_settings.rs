@@ -52,8 +52,8 @@ const VITAL_UNITS: &str = "basic. corosync. dbus. frr. ifupdown iscsi local-fs l
     systemd-remount-fs. systemd-udev zfs-import zfs-mount.";
 /// The prediction of the units covers `After=` and `Wants=`. The others do not decide whether a unit starts.
 const HARMLESS_UNIT_KEYS: &str = "[ After= CPU Description= Documentation= Limit LogLevel Nice= OOM Restart StartLimit TimeoutStopSec= Wants=";
-/// Debian's defaults, what `pvecm` writes (`setup_sshd_config` in pve-cluster 9.0), and the usual
-/// hardening. None of them refuses root's key, or the tunnel of a migration.
+/// Debian's defaults, what `pvecm` writes (`setup_sshd_config` in pve-cluster 9.1.17), and the
+/// usual hardening. None of them refuses root's key, or the tunnel of a migration.
 const HARMLESS_FOR_SSHD: &str = "acceptenv allowagentforwarding banner challengeresponseauthentication clientalive \
     debianbanner include=/etc/ssh/sshd_config.d/ kbdinteractiveauthentication logingracetime loglevel \
     maxauthtries=3 maxauthtries=4 maxauthtries=5 maxauthtries=6 passwordauthentication permitemptypasswords permitrootlogin=prohibit-password permitrootlogin=without-password \
@@ -180,7 +180,8 @@ fn touches_card_or_disk(rule: &str) -> bool {
     })
 }
 
-/// `line` has no spaces. The filter and `scan_lvs` are those of the `postinst` of pve-manager 9.0.
+/// `line` has no spaces. The filter and `scan_lvs` are those of the `postinst` of pve-manager
+/// 9.3.1.
 fn is_harmless_for_lvm(line: &str) -> bool {
     if let Some(list) = line.strip_prefix("global_filter=") {
         let mut patterns = list.trim_matches(['[', ']']).split(',');

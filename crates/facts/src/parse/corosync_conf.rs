@@ -1,7 +1,7 @@
-//! Parses corosync.conf like corosync does (corosync.conf(5), exec/coroparse.c): sections in
-//! braces, `key: value` lines, and `#` only at the start of a line. If a key repeats, the last
-//! value wins. Anything that corosync rejects, such as an invalid number or an extra brace, is a
-//! bad line.
+//! Parses corosync.conf like corosync does (corosync.conf(5), `parse_section` in exec/coroparse.c,
+//! corosync 3.2.0): sections in braces, `key: value` lines, and `#` only at the start of a line. If
+//! a key repeats, the last value wins. Anything that corosync rejects, such as an invalid number or
+//! an extra brace, is a bad line.
 
 use std::str::FromStr;
 

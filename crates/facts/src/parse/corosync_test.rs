@@ -10,7 +10,8 @@ use crate::text::lines;
 pub const INPUT: &str = "/proc/self/fd/0";
 
 /// Returns the copy that corosync uses after a boot. pmxcfs starts first, and overwrites the local
-/// copy unless that has a higher version, or the cluster's has none.
+/// copy unless that has a higher version, or the cluster's has none (`dcdb_sync_corosync_conf` in
+/// src/pmxcfs/dcdb.c, pve-cluster 9.1.17).
 pub fn next_copy(cluster: Option<&str>, local: Option<&str>) -> ConfCopy {
     let [cluster, local] = [cluster, local].map(|text| text.and_then(config_version).unwrap_or(0));
     if cluster > 0 && cluster >= local {
@@ -20,7 +21,8 @@ pub fn next_copy(cluster: Option<&str>, local: Option<&str>) -> ConfCopy {
     }
 }
 
-/// Returns the version as pmxcfs reads it: the first one in the text, even in a comment.
+/// Returns the version as pmxcfs reads it: the first one in the text, even in a comment
+/// (`cluster_config_version`).
 fn config_version(text: &str) -> Option<u64> {
     text.split("config_version").skip(1).find_map(|rest| {
         let value = rest.trim_start().strip_prefix(':')?.trim_start();

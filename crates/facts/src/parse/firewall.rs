@@ -1,6 +1,8 @@
-//! The options in `cluster.fw` and `host.fw` (pve-firewall, PVE/Firewall.pm). Rules are not read.
+//! The options in `cluster.fw` and `host.fw` (pve-firewall 6.0.9, PVE/Firewall.pm:
+//! parse_clusterfw_option, parse_hostfw_option). Rules are not read.
 
-/// Returns whether an option in the section `[OPTIONS]` is 1.
+/// Returns whether an option in the section `[OPTIONS]` is 1. A time in `enable` turns the firewall
+/// on for a minute, which no boot outlasts.
 pub fn is_on(text: &str, option: &str) -> bool {
     let mut is_in_options = false;
     let mut is_on = false;

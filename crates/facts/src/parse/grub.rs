@@ -1,4 +1,8 @@
 //! Finds the entry that GRUB starts, in a `grub.cfg` as grub-mkconfig writes it.
+//!
+//! The file is a script, and this does not run it. It relies on the form that
+//! util/grub.d/00_header.in gives it, and chooses like `get_entry_number` and `run_menu` in
+//! grub-core/normal/menu.c, GRUB 2.12.
 
 use super::assignments::assignments;
 
@@ -114,7 +118,8 @@ fn file_name(path: &str) -> Option<String> {
     path.rsplit('/').next().map(str::to_owned)
 }
 
-/// Returns the kernel's command line that `/etc/default/grub` and its drop-ins set.
+/// Returns the kernel's command line that `/etc/default/grub` and its drop-ins set
+/// (util/grub.d/10_linux.in).
 pub fn default_arguments(settings: &str) -> String {
     ["GRUB_CMDLINE_LINUX", "GRUB_CMDLINE_LINUX_DEFAULT"]
         .map(|key| shell_value(settings, key))

@@ -1,7 +1,7 @@
 //! Parses the HA configuration: `/etc/pve/ha/resources.cfg`, `groups.cfg` and `rules.cfg`
-//! (pve-ha-manager, PVE/HA/Config.pm and PVE/HA/Rules), and the shutdown and migration settings in
-//! `/etc/pve/datacenter.cfg` (pve-cluster, PVE/DataCenterConfig.pm), and the resource mappings in
-//! `/etc/pve/mapping` (pve-guest-common, PVE/Mapping).
+//! (pve-ha-manager 5.2.8, PVE/HA/Config.pm and PVE/HA/Rules), and the shutdown and migration
+//! settings in `/etc/pve/datacenter.cfg` (pve-cluster 9.1.17, PVE/DataCenterConfig.pm), and the
+//! resource mappings in `/etc/pve/mapping` (pve-guest-common 6.0.16, PVE/Mapping).
 
 use crate::name::NodeName;
 use crate::parse::section_config::{Section, flag, properties, property, sections};
@@ -59,7 +59,8 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
         rules.push(HaRule {
             id: section.id.to_owned(),
             resources: section.list("resources"),
-            // HA only asks whether the option exists, so `disable 0` disables too.
+            // HA only asks whether the option exists, so `disable 0` disables too (`foreach_rule`
+            // in PVE/HA/Rules.pm).
             disabled: section.flag("disable", &mut bad_lines).is_some(),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             strict: section.flag("strict", &mut bad_lines) == Some(true),

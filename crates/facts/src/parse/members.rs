@@ -1,4 +1,5 @@
-//! `/etc/pve/.members`, as pmxcfs prints it (pve-cluster, src/status.c: cfs_create_memberlist_msg).
+//! `/etc/pve/.members`, as pmxcfs prints it (pve-cluster 9.1.17, src/pmxcfs/status.c:
+//! cfs_create_memberlist_msg).
 //!
 //! On a node that is in no cluster it holds only `nodename` and `version`. `nodes` is a number,
 //! `nodelist` the nodes by name; `ip` is missing where pmxcfs could not learn it.

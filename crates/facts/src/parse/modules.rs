@@ -133,7 +133,8 @@ impl Policy {
         }
     }
 
-    /// Whether `module_blacklist=` makes the kernel refuse the module.
+    /// Whether `module_blacklist=` makes the kernel refuse the module (`blacklisted` in
+    /// kernel/module/main.c, Linux 6.12).
     fn is_refused(&self, module: &str) -> bool {
         self.refused.iter().any(|name| name == module)
     }
@@ -159,8 +160,8 @@ impl Policy {
     }
 }
 
-/// Turns `vendor:device[:subvendor[:subdevice[:class:mask]]]` into a pattern for `MODALIAS`. The class
-/// is ignored.
+/// Turns `vendor:device[:subvendor[:subdevice[:class:mask]]]` into a pattern for `MODALIAS`
+/// (`vfio_pci_fill_ids` in drivers/vfio/pci/vfio_pci.c, Linux 6.12). The class is ignored.
 fn pci_alias(id: &str) -> Option<glob::Pattern> {
     let mut numbers = id
         .split(':')

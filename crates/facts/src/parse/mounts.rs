@@ -28,8 +28,9 @@ impl Mount<'_> {
         !self.has_option("noauto") || self.has_option("x-systemd.automount")
     }
 
-    /// Whether a failure of this entry of `/etc/fstab` ends in emergency mode. The boot goes on
-    /// without swap or a file server, after a delay.
+    /// Whether a failure of this entry of `/etc/fstab` ends in emergency mode (`parse_fstab_one`
+    /// and `add_mount` in fstab-generator.c, systemd 257). The boot goes on without swap or a file
+    /// server, after a delay.
     pub fn stops_boot(&self) -> bool {
         let is_remote = NETWORK_FILE_SYSTEMS.contains(&self.kind.trim_start_matches("fuse."));
         self.kind != "swap" && !is_remote && !self.options.split(',').any(makes_optional)

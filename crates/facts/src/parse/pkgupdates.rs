@@ -1,4 +1,4 @@
-//! `/var/lib/pve-manager/pkgupdates`: the available updates, as a JSON list (pve-manager,
+//! `/var/lib/pve-manager/pkgupdates`: the available updates, as a JSON list (pve-manager 9.3.1,
 //! PVE/API2/APT.pm). `pveupdate` writes it once a day.
 //!
 //! An upgrade does not rewrite the file, so [`super::dpkg_status`] decides what is still waiting.

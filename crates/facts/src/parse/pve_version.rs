@@ -1,4 +1,4 @@
-//! `/etc/pve/.version`, as pmxcfs prints it (pve-cluster, src/pmxcfs/status.c:
+//! `/etc/pve/.version`, as pmxcfs prints it (pve-cluster 9.1.17, src/pmxcfs/status.c:
 //! cfs_create_version_msg).
 //!
 //! One JSON object: `starttime`, `clinfo`, `vmlist`, a counter for each watched file, and

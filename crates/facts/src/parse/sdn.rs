@@ -1,5 +1,6 @@
-//! Parses the applied SDN configuration, `/etc/pve/sdn/.running-config` (pve-network,
-//! PVE/Network/SDN.pm). `zones.cfg` and `vnets.cfg` can hold changes that are not applied yet.
+//! Parses the applied SDN configuration, `/etc/pve/sdn/.running-config` (pve-network 1.6.15,
+//! PVE/Network/SDN.pm: running_config). `zones.cfg` and `vnets.cfg` can hold changes that are not
+//! applied yet.
 
 use serde_json::Value;
 

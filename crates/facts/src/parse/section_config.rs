@@ -1,5 +1,5 @@
-//! Proxmox VE's section files (pve-common, PVE/SectionConfig.pm): `storage.cfg`, `replication.cfg`,
-//! and those of HA.
+//! Proxmox VE's section files (pve-common 9.2.15, PVE/SectionConfig.pm: parse_config):
+//! `storage.cfg`, `replication.cfg`, and those of HA.
 //!
 //! A section starts with an unindented `type: id` line and ends at a blank line. Its options are
 //! indented, each a key with an optional value. An option without a value sets a flag.
@@ -156,7 +156,8 @@ fn split_list(value: &str) -> impl Iterator<Item = &str> {
         .filter(|word| !word.is_empty())
 }
 
-/// Parses a flag like Proxmox VE does. An empty value means true.
+/// Parses a flag like Proxmox VE does (`parse_boolean` in PVE/JSONSchema.pm). An empty value means
+/// true.
 pub(super) fn flag(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
         "" | "1" | "on" | "yes" | "true" => Some(true),

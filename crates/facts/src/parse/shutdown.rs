@@ -1,5 +1,5 @@
-//! `/run/systemd/shutdown/scheduled`, as systemd-logind writes it (systemd,
-//! src/login/logind-dbus.c).
+//! `/run/systemd/shutdown/scheduled`, as systemd-logind writes it (systemd 257,
+//! src/login/logind-dbus.c: update_schedule_file).
 
 use jiff::Timestamp;
 

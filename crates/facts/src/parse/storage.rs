@@ -1,6 +1,7 @@
-//! Parses the storage configuration and status: `/etc/pve/storage.cfg` (pve-storage), the storage
-//! lines of `/etc/pve/.rrd` (pve-cluster, src/pmxcfs/status.c: cfs_rrd_dump; pve-manager,
-//! PVE/Service/pvestatd.pm), and `/etc/pve/replication.cfg` (pve-guest-common,
+//! Parses the storage configuration and status: `/etc/pve/storage.cfg` (pve-storage 9.1.26,
+//! PVE/Storage/Plugin.pm: parse_config), the storage lines of `/etc/pve/.rrd` (pve-cluster 9.1.17,
+//! src/pmxcfs/status.c: cfs_rrd_dump; pve-manager 9.3.1, PVE/Service/pvestatd.pm:
+//! update_storage_status), and `/etc/pve/replication.cfg` (pve-guest-common 6.0.16,
 //! PVE/ReplicationConfig.pm).
 
 use std::collections::BTreeMap;
@@ -135,7 +136,8 @@ fn read_rrd_line(line: Line<'_>) -> Result<StorageSeen, BadLine> {
     })
 }
 
-/// Reads `replication.cfg`.
+/// Reads `replication.cfg`. The default schedule is that of `job_status` in
+/// PVE/ReplicationState.pm.
 pub fn parse_replication(text: &str) -> Result<Parsed<Vec<ReplicationJob>>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut jobs = Vec::new();

@@ -1,6 +1,7 @@
-//! Parses Proxmox VE's task lists: `/var/log/pve/tasks/active` (pve-common, PVE/INotify.pm) and
-//! `index` (PVE/RESTEnvironment.pm). Each line starts with a UPID (PVE/Tools.pm: upid_decode). Also
-//! parses a process's start time, which distinguishes a killed task from a running one.
+//! Parses Proxmox VE's task lists: `/var/log/pve/tasks/active` (pve-common 9.2.15, PVE/INotify.pm:
+//! write_active_workers) and `index` (PVE/RESTEnvironment.pm: active_workers). Each line starts
+//! with a UPID (PVE/UPID.pm: decode). Also parses a process's start time, which distinguishes a
+//! killed task from a running one.
 //!
 //! In `active` a line is `UPID saved`, and once the task has ended `UPID saved endtime status`; in
 //! `index` it is `UPID endtime status`. Times and process ids are hexadecimal.
@@ -112,8 +113,8 @@ fn parse_ended_task(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask,
     })
 }
 
-/// Parses a status from pve-common (PVE/Tools.pm: upid_read_status). `unexpected status` means that
-/// the log is incomplete because the task was killed.
+/// Parses a status from pve-common (PVE/UPID.pm: read_status). `unexpected status` means that the
+/// log is incomplete because the task was killed.
 fn parse_outcome(status: &str) -> Option<TaskOutcome> {
     let status = status.trim();
     if status.is_empty() {
@@ -192,7 +193,7 @@ pub fn backs_up_to(log: &str) -> Option<String> {
 }
 
 /// Reads one line of a backup's log: `INFO: Finished Backup of VM 100 (00:00:04)`. A container is
-/// called VM there too.
+/// called VM there too. PVE/VZDump.pm in pve-manager 9.3.1 writes this line, and the one above.
 pub fn backed_up_guest(line: &str) -> Option<u32> {
     let rest = line.strip_prefix("INFO: Finished Backup of VM ")?;
     rest.split_once(" (")?.0.parse().ok()

@@ -155,7 +155,8 @@ pub struct HealthCheck {
 }
 
 impl HealthCheck {
-    /// Returns the flags in a summary such as `noout,norebalance flag(s) set`.
+    /// Returns the flags in a summary such as `noout,norebalance flag(s) set` (src/osd/OSDMap.cc,
+    /// Ceph 19.2.9).
     pub fn flags(&self) -> Option<Vec<&str>> {
         let flags = self.summary.message.strip_suffix(" flag(s) set")?;
         Some(flags.split(',').collect())

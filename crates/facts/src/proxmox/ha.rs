@@ -12,7 +12,8 @@ use crate::name::NodeName;
 use crate::proxmox::ha_config::HaConfig;
 use crate::text::word::words;
 
-/// The age in seconds of its status file at which Proxmox VE considers an HA manager dead.
+/// The age in seconds of its status file at which Proxmox VE considers an HA manager dead
+/// (`$timestamp_to_status` in PVE/API2/HA/Status.pm, pve-ha-manager 5.2.8).
 const DEAD_AFTER_S: i64 = 30;
 
 /// Whether a manager's status was stale when it was read. The timestamp itself is sent with a
@@ -153,10 +154,11 @@ pub struct LrmStatus {
 impl LrmStatus {
     /// Whether the LRM held its watchdog when it wrote this status. The caller must check the age.
     ///
-    /// The LRM holds the watchdog exactly as long as its lock, so the state decides. A mode
-    /// (`shutdown`, `restart`) only states an intent. In mode `disarm`, an active LRM may or may
-    /// not have released the watchdog yet. In maintenance it holds both until the last active
-    /// service has left. `active_services` is this node's count, or `None` if unknown.
+    /// The LRM holds the watchdog exactly as long as its lock (`work` in PVE/HA/LRM.pm,
+    /// pve-ha-manager 5.2.8), so the state decides. A mode (`shutdown`, `restart`) only states an
+    /// intent. In mode `disarm`, an active LRM may or may not have released the watchdog yet. In
+    /// maintenance it holds both until the last active service has left. `active_services` is this
+    /// node's count, or `None` if unknown.
     pub fn armed(&self, active_services: Option<usize>) -> Armed {
         let in_maintenance =
             self.mode == Some(LrmMode::Maintenance) || self.state == Some(LrmState::Maintenance);
@@ -197,6 +199,10 @@ impl ManagerStatus {
     /// Counts the services that keep the node's LRM active, or returns `None` if unknown. Like the
     /// LRM, it skips services that are stopped, frozen or in error. A service with an unreadable
     /// state counts as active, and one with an unreadable node counts on every node.
+    ///
+    /// `count_active_services` in PVE/HA/Tools.pm (pve-ha-manager 5.2.8) also counts a service at
+    /// the target of its migration, and skips `request_start`. A verdict refuses during a migration
+    /// anyway, and `request_start` ends within one round.
     pub fn active_services(&self, node: &NodeName) -> Option<usize> {
         let services = self.service_status.as_ref()?.values();
         let active = services.filter(|service| {

@@ -42,7 +42,8 @@ impl Packages {
         Some(self.major_version()? >= 9)
     }
 
-    /// Whether HA's scheduler also counts the guests that it does not manage.
+    /// Whether HA's scheduler also counts the guests that it does not manage. These versions are
+    /// from debian/changelog of pve-ha-manager 5.2.8.
     pub fn ha_counts_all_guests(&self) -> Option<bool> {
         self.is_ha_manager_at_least([5, 1, 2])
     }

@@ -93,7 +93,8 @@ impl StorageConfig {
         }
     }
 
-    /// Whether the storage lists its content types, and none is known to allow `content`.
+    /// Whether the storage lists its content types, and none is known to allow `content`. Without a
+    /// list, Proxmox VE takes the plugin's default, and we allow everything.
     pub fn forbids(&self, content: &str) -> bool {
         let mut allowed = self.content.iter().map(|word| content_type(word));
         !self.content.is_empty() && !allowed.any(|known| known == Some(content))
@@ -122,7 +123,8 @@ impl StorageConfig {
     }
 }
 
-/// Returns the classic name of a known content type (pve-storage, PVE/Storage/Common.pm).
+/// Returns the classic name of a known content type (pve-storage 9.1.26, PVE/Storage/Common.pm:
+/// content_allows).
 fn content_type(word: &str) -> Option<&str> {
     match word {
         "images" | "vm-vol" => Some("images"),
@@ -179,8 +181,9 @@ impl ReplicationJob {
             .is_some_and(|minutes| age_ms / 60_000 > i64::from(minutes) * 2 + 60)
     }
 
-    /// Whether a retry has failed too. Proxmox VE retries only while the target is online, so a
-    /// reboot causes one failure.
+    /// Whether a retry has failed too. Proxmox VE retries only while the target is online
+    /// (`job_status` in PVE/ReplicationState.pm, pve-guest-common 6.0.16), so a reboot causes one
+    /// failure.
     pub fn keeps_failing(&self) -> bool {
         self.state.failures > 1 && self.is_enabled()
     }
@@ -223,7 +226,9 @@ impl StorageKind {
         }
     }
 
-    /// Whether this kind is always shared, regardless of the configuration.
+    /// Whether this kind is always shared, regardless of the configuration (`@SHARED_STORAGE` in
+    /// PVE/Storage/Plugin.pm, pve-storage 9.1.26). That list no longer has GlusterFS, and lacks
+    /// ESXi, which holds no disks of guests.
     fn is_always_shared(&self) -> bool {
         !matches!(
             self,

@@ -155,7 +155,8 @@ pub struct Task {
 }
 
 impl Task {
-    /// Returns the path of the task's log, relative to `/var/log/pve/tasks`.
+    /// Returns the path of the task's log, relative to `/var/log/pve/tasks` (`decode` in
+    /// PVE/UPID.pm, pve-common 9.2.15).
     pub fn log(&self) -> String {
         let started = format!("{:08X}", self.started.as_second());
         let dir = started.chars().next_back().unwrap_or('0');

@@ -1,7 +1,8 @@
 //! The systemd units that the next boot starts, predicted from the unit files.
 //!
 //! The running systemd cannot tell: it has not read the latest edits, and it finds an ordering
-//! cycle only when it boots. The rules are those of systemd.unit(5) and its sibling pages.
+//! cycle only when it boots. The rules are those of systemd.unit(5) and its sibling pages, compared
+//! with src/core in systemd 257.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -33,6 +34,7 @@ pub const WATCHED: &[&str] = &[
     "quorate-agent.service",
 ];
 const MAX_CYCLES: usize = 16;
+/// From `fstype_is_network` in src/basic/mountpoint-util.c, without obsolete and rare ones.
 pub(crate) const NETWORK_FILE_SYSTEMS: &[&str] = &[
     "afs",
     "ceph",
@@ -193,7 +195,8 @@ fn unit_type(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or_default()
 }
 
-/// Returns why a unit cannot start, leaving its requirements aside.
+/// Returns why a unit cannot start, leaving its requirements aside. Of the refusals in
+/// `service_verify`, this has those about the number of start commands.
 fn own_start_failure(name: &str, unit: &Unit) -> Option<UnitStart> {
     match (unit, unit_type(name)) {
         (Unit::Masked, _) => Some(UnitStart::Masked),
@@ -240,7 +243,9 @@ fn unstartable_units(files: &Files) -> BTreeMap<&str, UnitStart> {
     }
 }
 
-/// Returns the units that systemd orders before and after this one by default.
+/// Returns the units that systemd orders before and after this one by default (the
+/// `*_add_default_dependencies` function of each type). Left out are the order at shutdown, a
+/// timer's wait for the clock, and that of tmpfs for swap.
 fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Option<&'static str>) {
     let has = |option: &str| file.mount_options.iter().any(|set| set == option);
     let is_remote = NETWORK_FILE_SYSTEMS.contains(&file.kind.trim_start_matches("fuse."));
@@ -348,7 +353,8 @@ fn start_order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
     order
 }
 
-/// A target waits for the units that it pulls in, unless they wait for it.
+/// A target waits for the units that it pulls in, unless they wait for it
+/// (`unit_add_default_target_dependency` in unit.c).
 fn add_waits_of_targets(order: &mut Order<'_>, started: &BTreeMap<&str, &UnitFile>) {
     for (&target, file) in started {
         if unit_type(target) != "target" || file.no_default_dependencies {

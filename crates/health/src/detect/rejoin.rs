@@ -32,8 +32,8 @@ const INPUTS: [Family; 4] = [
 ];
 /// The default `knet_transport`.
 const LINK_TRANSPORT: &str = "udp";
-/// Settings that a reload does not apply. A node joins with other values, but can then lose its
-/// QDevice, its votes or large messages.
+/// Settings that a reload does not apply (from `remove_ro_entries` in exec/cfg.c, corosync 3.2.0).
+/// A node joins with other values, but can then lose its QDevice, its votes or large messages.
 const FIXED: [&str; 3] = [CLUSTER_NAME, "totem.netmtu", "quorum.provider"];
 const CLUSTER_NAME: &str = "totem.cluster_name";
 
@@ -253,7 +253,8 @@ impl<'a> RunningConfig<'a> {
     }
 
     /// Returns the file's `config_version`, the highest running one and its node, if another node
-    /// runs with a higher one. A joining corosync then exits.
+    /// runs with a higher one. A joining corosync then exits (`cmap_sync_activate` in exec/cmap.c,
+    /// corosync 3.2.0).
     fn newer_config_version(
         &self,
         node: &NodeName,

@@ -1,5 +1,9 @@
 //! HA's rules as its manager applies them: groups count as node affinity rules, and rules that
 //! contradict each other are dropped.
+//!
+//! The file alone does not tell which rules are in force: one bad rule takes others with it, and
+//! the manager only logs that. This follows `transform` in PVE/HA/Rules.pm and the checks that it
+//! runs, in pve-ha-manager 5.2.8.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,7 +98,8 @@ impl<'a> HaRules<'a> {
         rules
     }
 
-    /// Returns the node rule of a service, or that of a service that it stays with.
+    /// Returns the node rule of a service, or that of a service that it stays with
+    /// (`create_implicit_positive_resource_affinity_node_affinity_rules`).
     pub fn node_rule(&self, service: &'a str) -> Option<&NodeRule<'a>> {
         let bundle = self.bundle_of(service);
         self.node_rules_for(&bundle).first().copied()
@@ -112,7 +117,8 @@ impl<'a> HaRules<'a> {
     }
 
     /// Returns the services that must not share a node with this one, each with the id of the
-    /// negative affinity rule that says so.
+    /// negative affinity rule that says so (`create_implicit_negative_resource_affinity_rules` in
+    /// Rules/ResourceAffinity.pm).
     pub fn rivals(&self, service: &'a str) -> BTreeMap<&'a str, &'a str> {
         let bundle = self.bundle_of(service);
 
@@ -180,7 +186,8 @@ impl<'a> HaRules<'a> {
     }
 
     /// Merges positive affinity rules that share a service into bundles. A rule that connects two
-    /// bundles joins only the first of them, as it does in HA.
+    /// bundles joins only the first of them, as it does in HA (`find_disjoint_rules_resource_sets`
+    /// in Rules/Helpers.pm).
     fn merge_bundles(&mut self) {
         self.bundles.clear();
         self.positive
@@ -208,7 +215,8 @@ impl<'a> HaRules<'a> {
             .collect()
     }
 
-    /// Finds node rules that share a service, avoid every node, or rank the nodes to avoid.
+    /// Finds node rules that share a service, avoid every node, or rank the nodes to avoid (the
+    /// three checks in Rules/NodeAffinity.pm).
     fn invalid_node_rules(&self, cluster: &[&NodeName]) -> BTreeSet<RuleId<'a>> {
         let mut invalid = BTreeSet::new();
         let mut owners = BTreeMap::new();
@@ -227,7 +235,9 @@ impl<'a> HaRules<'a> {
         invalid
     }
 
-    /// Finds resource rules with a single service, or with a service whose nodes are ranked.
+    /// Finds resource rules with a single service, or with a service whose nodes are ranked
+    /// (`check_resource_affinity_resources_count` and
+    /// `check_single_priority_node_affinity_in_resource_affinity_rules`).
     fn invalid_resource_rules(&self) -> Vec<RuleId<'a>> {
         let mut invalid = Vec::new();
         for rule in self.positive.iter().chain(&self.negative) {
@@ -247,7 +257,8 @@ impl<'a> HaRules<'a> {
     }
 
     /// Returns the rules of each bundle that a negative rule or several node rules would pull
-    /// apart, together with those rules.
+    /// apart, together with those rules (`check_inter_resource_affinity_rules_consistency` and
+    /// `check_single_node_affinity_per_positive_resource_affinity_rule`).
     fn conflicting_bundle_rules(&self) -> Vec<RuleId<'a>> {
         let mut torn = Vec::new();
         for bundle in &self.bundles {
@@ -267,7 +278,9 @@ impl<'a> HaRules<'a> {
         torn
     }
 
-    /// Finds negative rules with more services than nodes, and the node rules that cause that.
+    /// Finds negative rules with more services than nodes, and the node rules that cause that
+    /// (`check_negative_resource_affinity_resources_count` and
+    /// `check_negative_resource_affinity_node_affinity_consistency`).
     fn rules_with_too_few_nodes(&self, cluster: &[&NodeName]) -> Vec<RuleId<'a>> {
         let mut crowded = Vec::new();
         for rule in &self.negative {

@@ -51,9 +51,11 @@ use present::Present;
 /// The minimum time from corosync reporting a loss of quorum until a node with an active HA
 /// watchdog resets itself, if the report takes at most 15 s.
 pub const FENCES_AFTER_S: u32 = 45;
-/// The timeout of the HA watchdog: it resets the node after this long without a renewal.
+/// The timeout of the HA watchdog: it resets the node after this long without a renewal
+/// (`CLIENT_WATCHDOG_TIMEOUT` in src/watchdog-mux.c, pve-ha-manager 5.2.8).
 pub const WATCHDOG_MS: u64 = 60_000;
-/// The timeout of fast-rate LACP.
+/// The timeout of fast-rate LACP (`AD_SHORT_TIMEOUT_TIME` in drivers/net/bonding/bond_3ad.c, Linux
+/// 6.12).
 const LACP_FAST_MS: u64 = 3_000;
 
 /// The failure simulator, initialised with the cluster's current state.

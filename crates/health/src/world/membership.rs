@@ -125,7 +125,8 @@ pub(super) fn peers_that_miss<'a>(
 }
 
 impl FreshNode<'_> {
-    /// Returns the sum of corosync's running token and consensus timeouts.
+    /// Returns the sum of corosync's running token and consensus timeouts. Corosync reports both,
+    /// so its formulas and defaults are not copied here.
     pub fn reforming_ms(&self) -> Option<u64> {
         let token_ms = self.cmap()?.count("runtime.config.totem.token")?;
         let consensus_ms = self.cmap()?.count("runtime.config.totem.consensus")?;

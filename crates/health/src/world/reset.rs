@@ -1,4 +1,8 @@
 //! When a node's HA watchdog resets it, and why.
+//!
+//! The agent cannot read the watchdog's timer, and the reset ends its reports. So each way in which
+//! HA stops feeding the watchdog starts a countdown of its own, from the best time that is known
+//! for it. A node that outlives the countdown shows that the prediction was wrong.
 
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
@@ -16,7 +20,9 @@ use crate::cluster::FreshNode;
 
 /// A reset can come this much earlier or later than predicted.
 pub const TOLERANCE_MS: i64 = 30_000;
-/// The watchdog expires this long after the HA manager has last updated it.
+/// The watchdog expires this long after the HA manager has last updated it
+/// (`CLIENT_WATCHDOG_TIMEOUT` in src/watchdog-mux.c, pve-ha-manager 5.2.8). The device takes up to
+/// 10 s more, and the last update can be 10 s older than the failure.
 const EXPIRES_AFTER_MS: i64 = 60_000;
 /// A node that still runs this long after watchdog-mux's message will not reset, even allowing for
 /// clock skew.
@@ -106,6 +112,7 @@ pub(super) fn countdowns(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Reset> 
     }
 
     if let Some(line) = alarm(node) {
+        // watchdog-mux warns 10 s before it gives up, and the device runs out 10 s after that.
         let within_ms = match line.meaning {
             Some(Meaning::WatchdogNear) => 20_000,
             _ => 10_000,

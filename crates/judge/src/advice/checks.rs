@@ -131,7 +131,8 @@ impl<'a> Setup<'a> {
 }
 
 /// Returns the link that carries corosync's traffic while all links work: the one with the highest
-/// priority, and among those the lowest number. `None` in a mode that uses all links at once.
+/// priority, and among those the lowest number (`_host_dstcache_update_sync` in libknet/host.c,
+/// kronosnet 1.36). `None` in a mode that uses all links at once.
 fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
     if conf.totem.link_mode.as_deref().unwrap_or("passive") != "passive" {
         return None;
@@ -141,6 +142,7 @@ fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
     links.min_by_key(|link| std::cmp::Reverse(link_priority(conf, *link)))
 }
 
+/// The default is that of `configure_link_params` in exec/totemconfig.c, corosync 3.2.0.
 fn link_priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
     const DEFAULT: u32 = 1;
 

@@ -1,5 +1,10 @@
 //! Checks that the HA manager is able to handle the targets' services. The `guests` module says
 //! where they go.
+//!
+//! A shutdown hands the services over between the node's LRM and the master, and hangs if one of
+//! them does not play its part. Each quorate node has its own copy of their state, and one that has
+//! just returned has an old copy. So the checks run on each current copy. The daemons' behaviour is
+//! that of pve-ha-manager 5.2.8.
 
 use super::case::Case;
 use super::verdict::Reason;
@@ -220,8 +225,8 @@ fn is_in_transit(service: &HaService) -> bool {
 }
 
 /// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
-/// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will. A
-/// newer LRM does not wait once it is disarmed itself.
+/// services (`work` in PVE/HA/LRM.pm). If HA is disarmed with `freeze`, that has happened; with
+/// `ignore`, it never will. A newer LRM does not wait once it is disarmed itself.
 fn hanging_shutdown_blocker(
     case: &Case<'_>,
     name: &NodeName,

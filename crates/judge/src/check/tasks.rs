@@ -62,7 +62,8 @@ fn check_locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
         else {
             continue;
         };
-        // A shutdown skips a hibernated VM, and a start resumes it despite the lock.
+        // A shutdown skips a hibernated VM, and a start resumes it despite the lock (`vm_start` in
+        // PVE/QemuServer.pm, qemu-server 9.2.26).
         if *lock == GuestLock::Suspended && guest.running == Some(false) {
             continue;
         }

@@ -25,9 +25,12 @@ use health::whatif::{Certainty, Outcome, Rank};
 use health::world::ha::{lacks_master, majority_view};
 use health::world::input::Gap;
 
-/// A crashed node's lock expires after 120 s. HA then needs a few rounds of 10 s to start its guests.
+/// A crashed node's lock expires after 120 s. HA then needs a few rounds of 10 s to start its
+/// guests. The lock is that of pmxcfs (`CFS_LOCK_TIMEOUT` in src/pmxcfs/memdb.c, pve-cluster
+/// 9.1.17).
 const RECOVERY_S: u32 = 180;
-/// A new master waits this much longer, because it has not seen the node go.
+/// A new master waits this much longer, because it has not seen the node go
+/// (`node_is_offline_delayed` in PVE/HA/NodeStatus.pm, pve-ha-manager 5.2.8).
 const FENCE_DELAY_S: u32 = 60;
 
 /// The outcome of some failures, for the cluster and for its guests.
@@ -267,7 +270,8 @@ impl<'a> Forecaster<'a> {
             return Effect::StaysDown(obstacle.unwrap_or(Hindrance::Suspended));
         }
 
-        // The master looks for a node at once, so a service that stays in this state has found none.
+        // The master looks for a node at once, so a service that stays in this state has found none
+        // (`next_state_recovery` in PVE/HA/Manager.pm).
         let service = self.ha().and_then(|ha| ha.service(&outcome.id));
         if service.is_some_and(|service| service.state == Some(ServiceState::Recovery)) {
             return Effect::StaysDown(Hindrance::NoNodeFound);

@@ -82,8 +82,9 @@ fn planned_addresses(change: &Change<'_>, name: &str, link: &Link) -> Vec<Addres
     addresses
 }
 
-/// Returns the link's running addresses that stay, and removes them from `pending`, which starts
-/// as the declared addresses.
+/// Returns the link's running addresses that stay, and removes them from `pending`, which starts as
+/// the declared addresses. ifupdown2 removes the others (`process_addresses` in addons/address.py,
+/// ifupdown2 3.9.0).
 fn kept_addresses(
     change: &Change<'_>,
     name: &str,

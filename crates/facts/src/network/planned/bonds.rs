@@ -150,7 +150,8 @@ fn planned_polling(
         running.and_then(|bond| bond.mii_polling_ms),
     );
 
-    // The kernel does not run these modes without monitoring.
+    // The kernel does not run these modes without monitoring (`bond_option_mode_set` in
+    // drivers/net/bonding/bond_options.c, Linux 6.12).
     let needs_mii = matches!(
         details.mode,
         Some(BondMode::Ieee8023ad | BondMode::BalanceTlb | BondMode::BalanceAlb)
@@ -249,8 +250,8 @@ fn primary_port<'a>(files: &Files<'a>, bond: &str) -> Option<&'a str> {
     files.details(bond)?.bond_primary.as_deref()
 }
 
-/// Predicts a bond's active port, preferring one that is up, then the primary, then the current
-/// one. Returns `None` in modes without an active port.
+/// Predicts a bond's active port, preferring one that is up, then the primary, then the current one
+/// (`bond_find_best_slave` in bond_main.c). Returns `None` in modes without an active port.
 fn planned_active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
     let name = bond.name.as_str();
     let primary = primary_port(&change.next, name);

@@ -220,8 +220,8 @@ fn merge_spans(spans: &[VlanSpan]) -> Vec<VlanRange> {
 }
 
 /// Predicts the VLANs of a port of a VLAN-aware bridge, like
-/// `_apply_bridge_vlan_aware_port_settings_all` in ifupdown2's bridge.py. Without `bridge-vids`, a
-/// port has only its untagged VLAN.
+/// `_apply_bridge_vlan_aware_port_settings_all` in addons/bridge.py of ifupdown2 3.9.0. Without
+/// `bridge-vids`, a port has only its untagged VLAN.
 fn planned_port_vlans(
     change: &Change<'_>,
     bridge: &str,
@@ -294,7 +294,8 @@ fn vlans_by_parent<'a>(
 }
 
 /// Predicts the VLANs of the bridge itself, which ifupdown2 adds to the VLAN of each of its VLAN
-/// interfaces. `before` and `after` are the ids of those interfaces.
+/// interfaces (`_bridge_vid_add_del` in addons/vlan.py). `before` and `after` are the ids of those
+/// interfaces.
 fn planned_self_vlans(
     own: &[VlanRange],
     before: &BTreeSet<VlanId>,

@@ -6,7 +6,8 @@ use super::running::Index;
 use crate::name::{IfaceName, VlanId};
 use crate::network::interfaces::{ConfAddress, Configuration, Details, Interface, OvsType};
 
-/// The longest chain of dependencies. The kernel stacks at most 8 devices.
+/// The longest chain of dependencies. The kernel stacks at most 8 devices (`MAX_NEST_DEV`, Linux
+/// 6.12).
 const MAX_DEPTH: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -184,8 +185,9 @@ impl<'a> Files<'a> {
         }
     }
 
-    /// Returns the parent and id of a VLAN interface, from its stanza or a name such as `bond0.30`.
-    /// Returns `None` for other interfaces.
+    /// Returns the parent and id of a VLAN interface, from its stanza or a name such as `bond0.30`
+    /// (`_is_vlan_device` and `_get_vlan_raw_device` in addons/vlan.py). Returns `None` for other
+    /// interfaces.
     fn vlan_kind(&self, name: &'a str, running: &Index<'a>) -> Option<Kind<'a>> {
         let declared = self.stanza(name).and_then(|stanza| stanza.vlan.as_ref());
         let by_name = name.rsplit_once('.');
@@ -324,8 +326,9 @@ impl<'a> Files<'a> {
     }
 }
 
-/// Whether a boot brings up the interface for its own sake. Open vSwitch's service starts the class
-/// `ovs` and the classes that are named after its bridges.
+/// Whether a boot brings up the interface for its own sake (sbin/start-networking, ifupdown2
+/// 3.9.0). Open vSwitch's service starts the class `ovs` and the classes that are named after its
+/// bridges.
 fn starts_at_boot(interface: &Interface) -> bool {
     let mut classes = interface
         .details

@@ -161,8 +161,8 @@ fn planned_mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32
     Some(from_hook)
 }
 
-/// Predicts an interface's MTU without regard to hooks, like `process_mtu` in ifupdown2's
-/// address.py.
+/// Predicts an interface's MTU without regard to hooks, like `process_mtu` in addons/address.py of
+/// ifupdown2 3.9.0.
 fn mtu_from_options(
     change: &Change<'_>,
     links: &Links<'_>,
@@ -189,7 +189,7 @@ fn mtu_from_options(
             let Some(limit) = links.mtu(parent) else {
                 return declared.or(running);
             };
-            // An MTU above the parent's is refused.
+            // An MTU above the parent's is refused (`_check_mtu_config`).
             let own = match declared {
                 Some(mtu) if mtu > limit => running,
                 _ => declared.or(unchanged.filter(|_| is_scripted)),
@@ -315,8 +315,9 @@ fn remove_orphans(change: &Change<'_>, links: &mut Links<'_>) {
     }
 }
 
-/// Returns the bridges such as `vmbr0v30`, which Proxmox VE creates for tagged guests, whose base
-/// bridge and ports do not change.
+/// Returns the bridges such as `vmbr0v30`, which Proxmox VE creates for tagged guests
+/// (`activate_bridge_vlan` in PVE/Network.pm, pve-common 9.2.15), whose base bridge and ports do
+/// not change.
 fn on_demand_bridges<'a>(change: &Change<'a>, links: &Links<'a>) -> BTreeSet<&'a str> {
     let mut bases: BTreeSet<&str> = change.next.order.iter().copied().collect();
     bases.retain(|name| is_unchanged_base_bridge(change, links, name));
@@ -497,7 +498,7 @@ fn has_unchanged_lower_links(
 }
 
 /// Returns whether enough `lower` links have a carrier to give this virtual link one, or `None` if
-/// unknown.
+/// unknown. For a bond, see `bond_set_carrier` and `bond_3ad_set_carrier` in Linux 6.12.
 fn derived_carrier(links: &Links<'_>, link: &Link, lower: &[&str]) -> Option<bool> {
     let needed = match (link.kind.as_deref(), &link.bond) {
         (_, Some(bond)) if bond.mode == Some(BondMode::Ieee8023ad) => {

@@ -3,7 +3,8 @@
 //! The prediction starts from the running state, so that a configuration that is already applied
 //! changes nothing. What the files do not create is carried over, unless the change removes what it
 //! rests on. Where `ifreload -a` and a boot differ, as for an interface that has lost its `auto`,
-//! the result is that of the boot. The defaults are those of ifupdown2 3.0.
+//! the result is that of the boot. The rules are those of the files in addons/ of ifupdown2 3.9.0,
+//! and of Linux 6.12. Proxmox's patches to ifupdown2 were not compared.
 
 mod addresses;
 mod bonds;

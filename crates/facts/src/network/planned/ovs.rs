@@ -1,5 +1,5 @@
-//! Predicts the configuration of Open vSwitch. See ifupdown2's openvswitch.py and
-//! openvswitch_port.py.
+//! Predicts the configuration of Open vSwitch. See `_addbridge` in addons/openvswitch.py and
+//! `_addport` in addons/openvswitch_port.py, ifupdown2 3.9.0.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -109,7 +109,8 @@ pub(super) fn is_ovs_device(port: &OvsPort) -> bool {
     }
 }
 
-/// Whether the link is of a kind that Proxmox VE configures as a port in the files.
+/// Whether the link is of a kind that Proxmox VE configures as a port in the files. The prefixes
+/// are those of the SDN's zones (PVE/Network/SDN/Zones, pve-network 1.6.15).
 pub(super) fn is_uplink(link: &Link) -> bool {
     let name = link.name.as_str();
     match link.kind.as_deref() {

@@ -1,5 +1,5 @@
-//! `ceph osd|mon|mds ok-to-stop …` (src/mgr/DaemonServer.cc, src/mon/MonmapMonitor.cc,
-//! src/mon/FSCommands.cc).
+//! `ceph osd|mon|mds ok-to-stop …` (src/mgr/DaemonServer.cc, src/mon/Monitor.cc and
+//! src/mon/MDSMonitor.cc in Ceph 19.2.9).
 //!
 //! The result is yes only if Ceph explicitly says so and nothing else in the output contradicts it.
 //! `Error EBUSY` means no, and `Error EAGAIN` means undecided. Any other error is a failure.
@@ -37,7 +37,7 @@ pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     })
 }
 
-/// The JSON answer for OSDs (src/mgr/DaemonServer.cc). For other daemons, the parser fills in only
+/// The JSON answer for OSDs (src/mgr/DaemonServer.h). For other daemons, the parser fills in only
 /// the verdict and the ids.
 #[derive(Default, Deserialize)]
 #[serde(default)]

@@ -1,5 +1,6 @@
-//! A guest's file: `/etc/pve/nodes/NODE/qemu-server/ID.conf` (qemu-server, PVE/QemuServer.pm:
-//! parse_vm_config) and `…/lxc/ID.conf` (pve-container, PVE/LXC/Config.pm: parse_pct_config).
+//! A guest's file: `/etc/pve/nodes/NODE/qemu-server/ID.conf` (qemu-server 9.2.26,
+//! PVE/QemuServer.pm: parse_vm_config) and `…/lxc/ID.conf` (pve-container 6.1.30,
+//! PVE/LXC/Config.pm: parse_pct_config).
 //!
 //! The file has one `key: value` per line. Comments are the guest's description, and `[…]` starts a
 //! snapshot or pending changes. Only the keys below are read, because others can contain passwords,
@@ -45,8 +46,8 @@ const PLAIN: &[&str] = &[
     "vcpus",
     "vga",
 ];
-/// The other keys of qemu-server and pve-container, without their numbers. They do not affect a move,
-/// or a verdict lists them as not checked.
+/// The other keys of qemu-server and pve-container, without their numbers (`$confdesc` in both
+/// files). They do not affect a move, or a verdict lists them as not checked.
 const UNREAD: &str = "acpi agent allow-ksm args audio autostart balloon bios boot bootdisk cipassword \
     citype ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features \
     freeze keephugepages keyboard localtime meta migrate_downtime migrate_speed nameserver numa ostype \
@@ -253,7 +254,8 @@ fn apply_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
     }
 }
 
-/// Returns a combination of options that keeps the VM from starting, if there is one.
+/// Returns a combination of options that keeps the VM from starting, if there is one. QEMU itself
+/// refuses the first, and `config` in PVE/QemuServer/Memory.pm the others.
 fn find_option_conflict(config: &GuestConfig, entries: &[Entry<'_>]) -> Option<OptionConflict> {
     let vcpus: Option<u32> = value_of(entries, "vcpus").and_then(|count| count.parse().ok());
     if vcpus > Some(config.total_cores()) {

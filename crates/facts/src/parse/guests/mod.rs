@@ -1,6 +1,6 @@
-//! Parses the sources that list guests: `/etc/pve/.vmlist` (pve-cluster, src/pmxcfs/status.c:
-//! cfs_create_vmlist_msg), the files of VMs and containers ([`config`]), and the sockets of running
-//! containers.
+//! Parses the sources that list guests: `/etc/pve/.vmlist` (pve-cluster 9.1.17,
+//! src/pmxcfs/status.c: cfs_create_vmlist_msg), the files of VMs and containers ([`config`]), and
+//! the sockets of running containers.
 
 pub mod config;
 #[cfg(test)]
@@ -59,7 +59,7 @@ fn parse_listed_guest(mut fields: Fields<'_>) -> Option<ListedGuest> {
 }
 
 /// Finds the running containers by their LXC command sockets in `/proc/net/unix`, like Proxmox VE
-/// does (pve-container, PVE/LXC.pm: list_active_containers).
+/// does (pve-container 6.1.30, PVE/LXC.pm: list_active_containers).
 pub fn running_containers(proc_net_unix: &str) -> BTreeSet<u32> {
     proc_net_unix
         .lines()
@@ -76,8 +76,8 @@ fn container_of_socket(line: &str) -> Option<u32> {
 }
 
 /// Whether this is the command line of the VM with this id, and not of a process that reused its
-/// pid. The arguments are NUL-terminated and name the VM's pid file (qemu-server,
-/// PVE/QemuServer/Helpers.pm).
+/// pid. The arguments are NUL-terminated and name the VM's pid file (qemu-server 9.2.26,
+/// PVE/QemuServer/Helpers.pm: instance_running_locally).
 pub fn is_machine(cmdline: &str, id: u32) -> bool {
     let mut args = cmdline.split('\0');
     let program = args.next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Parses `/etc/network/interfaces` like ifupdown2 does (ifupdown/networkinterfaces.py). Also
+//! Parses `/etc/network/interfaces` like ifupdown2 3.9.0 does (ifupdown/networkinterfaces.py). Also
 //! handles ifupdown's own syntax (interfaces(5): `mapping`, `source-directory`, `inherits`) and the
 //! files that Proxmox VE writes (pve-common).
 //!

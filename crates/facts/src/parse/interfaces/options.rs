@@ -111,8 +111,8 @@ pub(super) fn parse_ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
 }
 
 /// Adds the listed ports and returns whether the list has a pattern. `regex` applies to all
-/// following words in bridge-utils, but only to the next in ifupdown2. So a later word counts as a
-/// pattern only if it looks like one.
+/// following words in bridge-utils, but only to the next in ifupdown2 3.9.0 (`parse_port_list` in
+/// ifupdownaddons/modulebase.py). So a later word counts as a pattern only if it looks like one.
 fn add_ports(list: &str, ports: &mut Vec<String>) -> bool {
     let (mut has_patterns, mut are_patterns, mut next_is_one) = (false, false, false);
     for word in list.split_whitespace() {

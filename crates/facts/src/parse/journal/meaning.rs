@@ -1,5 +1,9 @@
 //! Classifies the messages of the cluster's daemons by phrases that have been stable since corosync
 //! 2.4 and ha-manager 1.
+//!
+//! The phrases were looked up in corosync 3.2.0, kronosnet 1.36, corosync-qdevice 3.0.5,
+//! pve-cluster 9.1.17 and pve-ha-manager 5.2.8. Older spellings stay, because a journal outlives an
+//! upgrade.
 
 use crate::journal::Meaning;
 

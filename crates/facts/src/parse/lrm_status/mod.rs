@@ -1,5 +1,5 @@
 //! Parses the JSON status of the HA daemons under `/etc/pve`: each node's `lrm_status`
-//! (pve-ha-manager, PVE/HA/LRM.pm) and the cluster's `ha/manager_status` (PVE/HA/Manager.pm,
+//! (pve-ha-manager 5.2.8, PVE/HA/LRM.pm) and the cluster's `ha/manager_status` (PVE/HA/Manager.pm,
 //! PVE/HA/NodeStatus.pm).
 //!
 //! A malformed service or node does not affect the others. A service is never dropped, because that

@@ -4,7 +4,8 @@ use ipnet::{IpNet, Ipv4Net};
 
 use super::{Action, Hook, InterfaceTest, Rule, Ruleset};
 
-/// The chain that pve-firewall 6.0 appends to FORWARD (`compile_iptables_filter` in PVE/Firewall.pm).
+/// The chain that pve-firewall 6.0.9 appends to FORWARD (`compile_iptables_filter` in
+/// PVE/Firewall.pm).
 const PROXMOX_CHAIN: &str = "PVEFW-FORWARD";
 /// The targets after which a packet goes on to the next rule.
 const PASSIVE_TARGETS: [&str; 6] = ["LOG", "NFLOG", "MARK", "CONNMARK", "TCPMSS", PROXMOX_CHAIN];

@@ -20,7 +20,8 @@ use crate::network::bridge::fnv1a;
 
 /// The rules that are followed for one bridge. A ruleset that needs more is not understood.
 const MAX_STEPS: usize = 2_000;
-/// The kernel allows no deeper jumps in nftables.
+/// The kernel allows no deeper jumps in nftables (`NFT_JUMP_STACK_SIZE` in nf_tables.h, Linux
+/// 6.12).
 const MAX_DEPTH: usize = 16;
 
 #[derive(Debug, Default)]

@@ -86,7 +86,8 @@ fn initrd_problem(
         None if !next.loads_initrd && running.is_none() && is_root_plain => {
             return None;
         }
-        // proxmox-boot-tool skips such a kernel, so an older copy or another kernel boots.
+        // proxmox-boot-tool skips such a kernel, so an older copy or another kernel boots
+        // (`copy_and_config_kernels` in zz-proxmox-boot, proxmox-kernel-helper 8.1.0).
         None => (
             Outlook::fails_if(kernels.loader.kind != LoaderKind::BootTool),
             "has no initrd",

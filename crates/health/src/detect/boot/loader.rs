@@ -1,4 +1,8 @@
 //! Checks the boot loader, for the problems that `pve8to9` and `proxmox-boot-tool status` know.
+//!
+//! The first has them in `check_bootloader` (PVE/CLI/pve8to9.pm, pve-manager 9.3.1). It asks about
+//! an upgrade that is to come, and we about the next boot. So a GRUB that has booted since its last
+//! upgrade is only a weak point here.
 
 use facts::name::enumerated;
 use facts::report::Facts as _;

@@ -138,6 +138,10 @@ impl<'a> Placement<'a> {
     }
 
     /// Returns those of `nodes` that HA's rules allow. They do not bind a guest without HA.
+    ///
+    /// These are the nodes that HA itself would choose. With `failback 0`, it also accepts a manual
+    /// move to a node of lower priority (`get_resource_motion_info` in PVE/HA/Helpers.pm,
+    /// pve-ha-manager 5.2.8).
     fn allowed_by_ha(
         &self,
         guest: &Guest,

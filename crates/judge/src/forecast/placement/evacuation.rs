@@ -1,4 +1,9 @@
 //! Simulates what Proxmox VE does with the guests of nodes that shut down or crash.
+//!
+//! Two daemons share that decision. The node's local resource manager (LRM) turns the shutdown
+//! policy into a mode, and the master answers that mode by freezing, moving or recovering each
+//! service. The shutdown waits for them without a timeout, so one guest that cannot leave holds it
+//! up forever. This follows PVE/HA/LRM.pm and PVE/HA/Manager.pm in pve-ha-manager 5.2.8.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,13 +89,15 @@ enum Policy {
 }
 
 impl Policy {
-    /// Returns what HA's shutdown policy does with the services of this node for this action.
+    /// Returns what HA's shutdown policy does with the services of this node for this action
+    /// (`shutdown_request` in LRM.pm).
     fn of(ha: &Ha, node: &NodeName, action: Action) -> Self {
         let datacenter = ha.config.datacenter.as_ref();
         match datacenter.and_then(|datacenter| datacenter.shutdown_policy.as_ref()) {
             // A node in maintenance waits for its services to leave, whatever the policy.
             _ if ha.node_state(node) == Some(&HaNodeState::Maintenance) => Self::Migrate,
-            // Assume that an unknown policy is the one that can hold up the shutdown.
+            // Assume that an unknown policy is the one that can hold up the shutdown. Today's LRM
+            // falls back to `conditional`, but a later one can know the word.
             Some(ShutdownPolicy::Migrate | ShutdownPolicy::Other(_)) => Self::Migrate,
             Some(ShutdownPolicy::Failover) => Self::Recover,
             Some(ShutdownPolicy::Conditional) | None if action == Action::Shutdown => Self::Recover,
@@ -139,8 +146,9 @@ enum Treatment {
 }
 
 impl Treatment {
-    /// Decides what HA does with one service when its node goes down. `None` for a service that
-    /// does not run and stays, or that HA is moving already.
+    /// Decides what HA does with one service when its node goes down (`manage` and the
+    /// `next_state_*` functions in Manager.pm). `None` for a service that does not run and stays,
+    /// or that HA is moving already.
     fn of(
         ha: &Ha,
         id: &str,

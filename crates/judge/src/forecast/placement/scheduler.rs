@@ -2,6 +2,8 @@
 //!
 //! HA's rules leave some nodes for a service, and its scheduler picks one by load. Only the `basic`
 //! scheduler can be predicted, and the loads can still change. So all of these nodes are judged.
+//!
+//! This follows `select_service_node` in PVE/HA/Manager.pm, pve-ha-manager 5.2.8.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -65,6 +67,8 @@ impl Choice<'_> {
 }
 
 /// Returns where HA counts each service now. A migrating one counts at its destination.
+/// `get_used_service_nodes` in PVE/HA/Usage.pm also counts it at its source. That ends with the
+/// migration, and HA then tries again for a service that it kept away.
 pub(super) fn positions(ha: &Ha) -> Positions<'_> {
     let mut positions = Positions::new();
     for (id, service) in ha.services() {
@@ -79,7 +83,8 @@ pub(super) fn positions(ha: &Ha) -> Positions<'_> {
     positions
 }
 
-/// Returns those of the `online` nodes that HA's rules leave for a service.
+/// Returns those of the `online` nodes that HA's rules leave for a service (`get_node_affinity` in
+/// PVE/HA/Rules/NodeAffinity.pm, and the two `apply_*` functions in ResourceAffinity.pm).
 pub(super) fn candidates<'a>(
     rules: &HaRules<'a>,
     service: &'a str,
@@ -160,8 +165,9 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         scheduler
     }
 
-    /// Counts the active guests on each node as HA's `basic` scheduler does. `None` if HA's choice
-    /// cannot be predicted.
+    /// Counts the active guests on each node as HA's `basic` scheduler does
+    /// (`recompute_online_node_usage`, and PVE/HA/Usage/Basic.pm). `None` if HA's choice cannot be
+    /// predicted.
     fn count_loads(&self, ha: &Ha) -> Option<BTreeMap<&'a NodeName, usize>> {
         let datacenter = ha.config.datacenter.as_ref();
         let mode = datacenter.and_then(|datacenter| datacenter.scheduler.as_deref());
@@ -437,7 +443,9 @@ impl<'p, 'a> Scheduler<'p, 'a> {
     }
 }
 
-/// Returns the first choice, or the second if HA gets there after a failed start.
+/// Returns the first choice, or the second if HA gets there after a failed start
+/// (`next_state_started`). This assumes the default `max_relocate` of 1. With 0 the guest stays
+/// down, which the caller still reports as a risk.
 fn deciding_choice<'c, 'a>(
     choices: &'c [Choice<'a>],
     transfer: Transfer,

@@ -17,7 +17,7 @@ const TOGETHER: Ms = 15 * SECOND;
 /// One cause hits all its nodes within this time. Corosync notices a failure in less.
 pub(super) const FIRST_WAVE: Ms = MINUTE;
 /// watchdog-mux warns 50 s after HA last fed it, and gives up after 60 s (`watchdog-mux.c` in
-/// pve-ha-manager 5.0). HA feeds it every 10 s.
+/// pve-ha-manager 5.2.8). HA feeds it every 10 s.
 const UNTIL_WARNING: Ms = 40 * SECOND;
 const UNTIL_RUN_OUT: Ms = 50 * SECOND;
 

@@ -1,8 +1,9 @@
 //! Recovers the recent latency from knet's running average.
 //!
-//! For each pong, knet computes `average = (average * (n - 1) + latency) / n` in whole microseconds,
-//! where `n` counts up to 2,048. The division rounds down, so a result can be up to `n` microseconds
-//! too low, but rounding never makes it too high.
+//! For each pong, knet computes `average = (average * (n - 1) + latency) / n` in whole
+//! microseconds, where `n` counts up to 2,048 (`_parse_recv_from_links` in libknet/threads_rx.c,
+//! kronosnet 1.36). The division rounds down, so a result can be up to `n` microseconds too low,
+//! but rounding never makes it too high.
 
 use std::time::Duration;
 

@@ -57,8 +57,9 @@ impl Sample {
             at,
             average_us: average_us?,
             averaged: averaged?,
-            // Knet counts every attempt to send. An ICMP error from a stopped peer fails the next one
-            // on the shared socket, even if that is for a healthy peer.
+            // Knet counts every attempt to send (`_handle_check_each` in
+            // libknet/threads_heartbeat.c, kronosnet 1.36). An ICMP error from a stopped peer fails
+            // the next one on the shared socket, even if that is for a healthy peer.
             pings: attempts?.saturating_sub(retries.unwrap_or(0)),
             pongs: pongs?,
             is_connected: count("connected")? != 0,

@@ -1,4 +1,8 @@
 //! Checks the bridges, VLANs and MTUs of a guest's network cards.
+//!
+//! A start fails without the bridge (`tap_plug` in PVE/Network.pm, pve-common 9.2.15), and with a
+//! card's MTU above the bridge's (`print_netdevice_full` in PVE/QemuServer.pm, qemu-server 9.2.26).
+//! Proxmox VE does not check whether the bridge leads anywhere.
 
 use super::{Fit, Found, worst_obstacle};
 use crate::forecast::placement::Cause;

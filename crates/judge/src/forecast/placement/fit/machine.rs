@@ -1,4 +1,7 @@
 //! Checks what a VM needs of a node's processor, memory and QEMU.
+//!
+//! The refusals are those of `config_to_command` in PVE/QemuServer.pm, qemu-server 9.2.26. Those
+//! about the processor type and added memory are our own: Proxmox VE just tries.
 
 use super::{Fit, Found, worst_obstacle};
 use crate::forecast::placement::Impact::{NoStart, Possible, Refused};
@@ -7,7 +10,8 @@ use facts::proxmox::guests::{GuestConfig, GuestKind, QemuVersion};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 
-/// The first machine version that migrates with the VNC clipboard.
+/// The first machine version that migrates with the VNC clipboard (`prepare` in
+/// PVE/QemuMigrate.pm).
 const CLIPBOARD_MIGRATES: QemuVersion = QemuVersion(10, 1);
 
 fn installed_qemu(node: &FreshNode<'_>) -> Option<QemuVersion> {

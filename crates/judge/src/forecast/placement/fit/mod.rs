@@ -1,5 +1,15 @@
 //! Finds what keeps one guest from one node: the checks of a migration and of a start in
 //! qemu-server and pve-container.
+//!
+//! Proxmox VE finds these only when it tries, and a verdict must know before. What counts depends
+//! on the way. A migration examines every volume that the configuration names, also unused ones and
+//! those of snapshots, and copies the local ones. A start needs only what is attached, with the
+//! pending changes applied. A recovery is a start without any copy.
+//!
+//! The sources are PVE/QemuMigrate.pm and PVE/QemuServer.pm in qemu-server 9.2.26, and
+//! PVE/LXC/Migrate.pm in pve-container 6.1.30. The options are those that HA passes (`migrate` in
+//! PVE/HA/Resources/PVEVM.pm, pve-ha-manager 5.2.8). Not followed: two names for one volume, the
+//! storage of a snapshot's memory, and the destination's own parsing of the configuration.
 
 mod cards;
 mod machine;
@@ -82,7 +92,8 @@ impl Placement<'_> {
     fn lacks_storage(&self, from: &FreshNode<'_>, id: &str, node: &NodeName) -> bool {
         match self.storage_config(from, id) {
             Some(storage) => !storage.is_for(node),
-            // Proxmox VE adds `local` if the file does not have it.
+            // Proxmox VE adds `local` if the file does not have it (`parse_config` in
+            // PVE/Storage/Plugin.pm, pve-storage 9.1.26).
             None => self.storages.is_some() && id != "local",
         }
     }
@@ -132,8 +143,9 @@ struct Fit<'a> {
 }
 
 impl Fit<'_> {
-    /// Checks what a migration demands before the guest leaves. That includes unused and pending
-    /// disks, and those that a pending change removes.
+    /// Checks what a migration demands before the guest leaves (`prepare` and `scan_local_volumes`
+    /// for a VM, `prepare` and `phase1` for a container). That includes unused and pending disks,
+    /// and those that a pending change removes.
     fn check_migration(&self) -> Found {
         if self.transfer == Transfer::Recovery {
             return None;
@@ -227,7 +239,7 @@ impl Fit<'_> {
     }
 
     /// Checks whether a device that is passed through from the host keeps the guest from moving or
-    /// starting.
+    /// starting (`check_local_resources` in PVE/QemuMigrate/Helpers.pm).
     fn check_passthrough_device(&self, device: &Passthrough) -> Found {
         let (kind, is_live) = (device.kind(), self.transfer == Transfer::Live);
         let tied = Cause::HostDevice(device.slot.clone());
@@ -260,7 +272,8 @@ impl Fit<'_> {
         (storage.is_shared() == Some(false)).then_some(storage)
     }
 
-    /// Returns the job that copies this disk to the destination.
+    /// Returns the job that copies this disk to the destination (`get_replicatable_volumes` in
+    /// PVE/QemuConfig.pm). Only `zfspool` has that feature.
     fn replication_job(&self, disk: &GuestDisk) -> Option<&ReplicationJob> {
         if self.local_storage(disk)?.kind != StorageKind::Zfs || disk.skips_replication {
             return None;
@@ -297,7 +310,8 @@ impl Fit<'_> {
         inactive.is_some_and(|all| all.iter().any(|storage| storage == id))
     }
 
-    /// Checks that the disk's storage still allows its type of content.
+    /// Checks that the disk's storage still allows its type of content (`check_volume_storage_type`
+    /// for a VM, `$check_mountpoints` for a container).
     fn check_content_type(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
         let id = disk.storage.as_ref()?;
         let name = config.volume_name(disk).unwrap_or_default();
@@ -349,7 +363,7 @@ impl Fit<'_> {
     fn check_volume(&self, disk: &GuestDisk) -> Found {
         let (slot, is_recovery) = (disk.slot.clone(), self.transfer == Transfer::Recovery);
         if disk.origin == Some(DiskOrigin::Host) {
-            // A container's migration overlooks a pending bind mount.
+            // A container's migration sees a pending bind mount only if the stop has applied it.
             let is_seen =
                 self.guest.kind != GuestKind::Container || self.current.disks.contains(disk);
             let impact = if is_seen {
@@ -383,7 +397,8 @@ impl Fit<'_> {
     }
 
     /// Checks that the replication job is enabled and works. A migration runs the job once more,
-    /// but a recovery starts from whatever it last copied.
+    /// but a recovery starts from whatever it last copied. A VM's migration refuses a job that is
+    /// being removed. The next run ends that job, so it counts only as possible.
     fn check_replica(&self, job: &ReplicationJob) -> Option<Cause> {
         let is_recovery = self.transfer == Transfer::Recovery;
         if job.removed || (is_recovery && job.disabled) {
