@@ -1,5 +1,10 @@
 //! Tracks the events for one collector: acknowledged, in flight, or still to be read from the
 //! spool.
+//!
+//! After a long outage the spool holds more than fits in memory, and a stream can break with events
+//! in flight. So the collector says where to resume, the spool is read in batches, and only a
+//! limited window is unacknowledged. Records that the spool has dropped meanwhile are counted as
+//! lost.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! A TLS listener: accepts connections, performs their handshakes and admits permitted clients.
+//!
+//! Anybody who reaches the port can start a handshake, and after a restart all agents do at once.
+//! Handshakes are expensive, so they wait in a bounded queue and start in small batches, and the
+//! connected agents still get their turn. A certificate can be revoked while its connection lasts,
+//! so the collector can close each connection later.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

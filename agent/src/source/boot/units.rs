@@ -1,4 +1,8 @@
 //! Loads the unit files that systemd reads at the next boot.
+//!
+//! The running systemd knows the files only as of its last reload, so they are read from disk. One
+//! unit is spread over a search path, a template, aliases, drop-ins and directories of links. This
+//! puts them together by the rules of systemd.unit(5).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! Decides which lines of the present boot say that the node is failing.
+//!
+//! Healthy machines log errors too: firmware at each boot, a disk that spins up, a USB stick that
+//! is pulled. A container can even choose the text of some kernel lines. So each kind of line needs
+//! its own count before it is certain, and most expire unless they come again.
 
 use std::collections::BTreeMap;
 

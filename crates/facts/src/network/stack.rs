@@ -1,4 +1,10 @@
 //! Follows an interface down through VLANs, bridges, bonds and tunnels to its ports.
+//!
+//! The kernel says what each interface rests on, but not which cable a frame takes, or with which
+//! tag. That depends on the VLAN tables of bridges, on VLAN interfaces that take frames first, and
+//! on the modes of bonds. The result is the ports, how many of them must work, and the first
+//! setting that breaks the path. A stack that cannot be followed has no ports, and counts as
+//! untraced.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;

@@ -1,4 +1,8 @@
 //! The parts that can fail, and their translation into failures of the graph's elements.
+//!
+//! A person names a switch, but the graph knows only ports, and the switch of many ports is
+//! unknown. Such a port might fail with any switch. So a failed part becomes ports that fail for
+//! certain and ports that might, and the result keeps the two apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,9 @@
 //! Simulates one set of failures, using node indices and bit masks. Names and sentences are added
 //! later.
+//!
+//! The ranking of risks runs this for every part of the cluster, so it must be cheap. It also must
+//! not guess. A link or the qdevice's vote can be unknown, so each result has two ranks: the
+//! certain one, and the one if everything unknown turns out badly.
 
 use super::ballot::Vote;
 use super::catalog::ItemId;

@@ -1,5 +1,10 @@
 //! The current state that failure simulations start from: memberships, connectivity per link,
 //! active HA watchdogs and the time that corosync needs to regroup.
+//!
+//! The nodes report at different moments, so their accounts overlap and can contradict each other.
+//! Reports with a common member become one membership, and a value counts only if they agree on it.
+//! The quorum model must reproduce what corosync reports for that membership. If it does not, its
+//! forecasts for it are unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,8 @@
 //! Says which port, switch or cable the blamed ends have in common.
+//!
+//! The localiser blames ends of paths, but an operator needs one place to go to. Eight ports that
+//! lose the same are more likely one switch than eight cables. So this looks for the smallest
+//! explanation, and names all places that the probes cannot tell apart.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};

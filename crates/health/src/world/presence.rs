@@ -1,4 +1,8 @@
 //! The presence of each node: whether it runs, takes part in the cluster, and is about to go.
+//!
+//! A silent agent says little: the node can be dead, cut off, or fine with a stopped agent. Its
+//! peers know more, but corosync needs seconds to drop a dead node, and their reports need time to
+//! arrive. So a peer proves that a silent node runs only with a report from after that time.
 
 use std::collections::BTreeMap;
 

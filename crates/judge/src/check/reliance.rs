@@ -1,4 +1,8 @@
 //! What an action relies on, and what follows if a problem has put that at stake.
+//!
+//! A real cluster nearly always has some open problem. If each one refused work, nobody could
+//! reboot to repair it, and a fixed weight for each kind is wrong for some action. So a problem
+//! only says what it puts at stake, and counts if this action needs that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

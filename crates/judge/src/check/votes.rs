@@ -1,5 +1,9 @@
 //! Checks that enough votes remain for quorum. It simulates the request with vote counts that at
 //! least two nodes confirm.
+//!
+//! Subtracting the targets' votes is not enough. A target can also host the QDevice or carry the
+//! path between two other nodes, and corosync's options change what a majority is. The count at the
+//! start matters as much: one node with an old or false report must not be able to cause a GO.
 
 use super::words::{Note, OnVotes};
 use std::fmt;

@@ -1,4 +1,9 @@
 //! Chooses the cause of an outage: the best candidate that explains all nodes that were affected.
+//!
+//! A journal is full of errors before any outage, and most did not cause it. A wrong cause sends
+//! the operator to the wrong place, so none is better. A line counts only if it came before its
+//! node began to fail, and fits the way in which it failed. Without such a line, only the pattern
+//! of the failures is left, such as nodes that ended together.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,8 @@
 //! Finds the outages in a timeline: what became of each node, and what belongs together.
+//!
+//! A node that crashes logs nothing about it, and a quiet journal can end long before its node
+//! does. Two nodes that lose each other both log that the other one left. So a node's fate and its
+//! time come from its own boots together with what the majority saw.
 
 use std::collections::{BTreeMap, BTreeSet};
 
