@@ -131,7 +131,7 @@ fn join_rejects_invalid_arguments() {
     check_refusal(
         &["join", "--root", root, "c"],
         &expect![
-            "error: there is no token on standard input: `quorate-collector token create` prints the whole command"
+            "error: there is no token on standard input: `quorate-collector add token` prints the whole command"
         ],
     );
 }

@@ -550,7 +550,7 @@ fn missing_identity_error_explains_how_to_get_one() {
     let output = quorate(dir.path(), &["--identity", missing.to_str().unwrap()]);
     check_no_answer(
         &output,
-        &["none.json", "quorate-collector operator add", "--identity"],
+        &["none.json", "quorate-collector add operator", "--identity"],
     );
     let output = quorate(
         dir.path(),

@@ -23,7 +23,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use facts::text::error_chain;
 
 use command::exit::{NO_ANSWER, USAGE, print_error};
-use command::{check_config, init, key, node, operator, receiver, run, token};
+use command::{add, check_config, init, list, operator, receiver, remove, rename_cluster, run};
 
 pub use command::run::{RELOADED, TRENDS_NOT_SAVED};
 pub use listen::revocations::CONNECTION_CLOSED;
@@ -41,31 +41,26 @@ struct CollectorCli {
 enum CollectorCommand {
     Run(run::Args),
     Init(init::Args),
-    /// Tokens that let nodes join
+    /// Adds a token for nodes, a person, an API key, a member or a receiver
     #[command(subcommand)]
-    Token(token::TokenCommand),
-    /// Certificates for operators and viewers
-    #[command(subcommand)]
-    Operator(operator::OperatorCommand),
-    /// Keys that let programs read the JSON API
-    #[command(subcommand)]
-    Key(key::KeyCommand),
-    /// Enrolled nodes
-    #[command(subcommand)]
-    Node(node::NodeCommand),
+    Add(add::AddCommand),
+    List(list::Args),
+    Remove(remove::Args),
+    RenameCluster(rename_cluster::Args),
+    Unbind(operator::UnbindOperator),
     Backup(command::backup::Backup),
     Restore(command::backup::Restore),
     ResetLedger(command::reset_ledger::Args),
     ReplaceCa(command::replace_ca::Args),
     Move(command::move_store::Args),
-    /// Several collectors that share one PostgreSQL database
-    #[command(subcommand)]
-    Member(command::member::MemberCommand),
     CheckConfig(check_config::Args),
     Replay(command::replay::Args),
-    /// Receivers of alerts; `quorate alerts` runs this itself
-    #[command(subcommand, hide = true)]
-    Receiver(receiver::ReceiverCommand),
+    RootIdentity(operator::RootOperator),
+    /// Tests a receiver of the configuration on standard input; `add receiver` runs this itself
+    #[command(hide = true)]
+    ProbeReceiver {
+        name: String,
+    },
 }
 
 /// Returns the command-line definition, for the manual.
@@ -87,19 +82,20 @@ pub fn main() -> ExitCode {
     let done = catch_unwind(|| match &cli.command {
         CollectorCommand::Run(args) => run::run(args),
         CollectorCommand::Init(args) => init::run(args),
-        CollectorCommand::Token(command) => token::run(command),
-        CollectorCommand::Operator(command) => operator::run(command),
-        CollectorCommand::Key(command) => key::run(command),
-        CollectorCommand::Node(command) => node::run(command),
+        CollectorCommand::Add(command) => add::run(command),
+        CollectorCommand::List(args) => list::run(args),
+        CollectorCommand::Remove(args) => remove::run(args),
+        CollectorCommand::RenameCluster(args) => rename_cluster::run(args),
+        CollectorCommand::Unbind(args) => operator::unbind(args),
         CollectorCommand::Backup(args) => command::backup::backup(args),
         CollectorCommand::Restore(args) => command::backup::restore(args),
         CollectorCommand::ResetLedger(args) => command::reset_ledger::run(args),
         CollectorCommand::ReplaceCa(args) => command::replace_ca::run(args),
         CollectorCommand::Move(args) => command::move_store::run(args),
-        CollectorCommand::Member(command) => command::member::run(command),
         CollectorCommand::CheckConfig(args) => check_config::run(args),
         CollectorCommand::Replay(args) => command::replay::run(args),
-        CollectorCommand::Receiver(command) => receiver::run(command),
+        CollectorCommand::RootIdentity(args) => operator::print_root_identity(args),
+        CollectorCommand::ProbeReceiver { name } => receiver::add::run_test_child(name),
     });
     match done {
         Ok(Ok(())) => ExitCode::SUCCESS,

@@ -191,7 +191,7 @@ report_to_arm64() {
   echo "state_dir = \"$work/arm64/state\"" > "$work/arm64.toml"
   export QUORATE_IDENTITY=$work/operator.json
   printed=$(emulated_collector init --address "$collector")
-  check "the arm64 collector adds an operator" emulated_collector operator add anna --out "$QUORATE_IDENTITY"
+  check "the arm64 collector adds an operator" emulated_collector add operator anna --out "$QUORATE_IDENTITY"
   emulated_collector run >&2 &
   for node in "${nodes[@]}"; do
     check "$node leaves its collector" on "$node" sh -c 'systemctl stop quorate-agent && quorate-agent leave'

@@ -57,7 +57,7 @@ check "a second install of the same version changes nothing" dpkg -i /packages/o
 
 check "root sets the collector up" quorate-collector init --address collector.example
 check "the collector owns all of its state" test -z "$(find $collector ! -user quorate)"
-check "the collector's user can use it" setpriv --reuid quorate --regid quorate --clear-groups quorate-collector token list
+check "the collector's user can use it" setpriv --reuid quorate --regid quorate --clear-groups quorate-collector list token
 mkdir -p $enrolment
 echo chain >$enrolment/chain.pem
 
@@ -73,7 +73,7 @@ echo '# of the admin' >>$agent_toml
 check "the next version is installed over it" dpkg -i /packages/two/*.deb
 check "local configuration changes survive" grep -q '# of the admin' $agent_toml
 check "the enrolment stays" test -e $enrolment/chain.pem
-check "the collector stays" setpriv --reuid quorate --regid quorate --clear-groups quorate-collector token list
+check "the collector stays" setpriv --reuid quorate --regid quorate --clear-groups quorate-collector list token
 dpkg -i /packages/two/*.deb >"$install_log" 2>&1
 check "an enrolled agent is not told to join" sh -c "! grep -q 'quorate-agent join' $install_log"
 check "the packages can be downgraded" dpkg -i /packages/one/*.deb

@@ -12,7 +12,7 @@ use crate::process::exit::print_result;
 /// Leaves the collector
 ///
 /// Deletes the key and the certificate on this node. The collector shows the node as silent until you run
-/// `quorate-collector node revoke`.
+/// `quorate-collector remove node`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -40,6 +40,6 @@ pub(crate) fn leave(args: &Args) -> anyhow::Result<Vec<String>> {
          certificate stays valid; to revoke it: `{}`.",
         enrolled.node,
         first_address(&enrolled),
-        shell!("quorate-collector node revoke {}", enrolled.node)
+        shell!("quorate-collector remove node {}", enrolled.node)
     )])
 }

@@ -36,7 +36,7 @@ pub(crate) enum ExchangeError {
     OtherCollector { address: String },
     #[error(
         "cannot reach the collector at {address}. Check that it runs, and that no firewall blocks the port. The \
-         port is open only while a token is valid (`quorate-collector token create`)"
+         port is open only while a token is valid (`quorate-collector add token`)"
     )]
     NoAnswer { address: String, source: DialError },
     #[error("the collector at {address} did not answer within {} s", DEADLINE.as_secs())]

@@ -1,6 +1,6 @@
 //! The identity of root on the collector's machine.
 //!
-//! `quorate-collector operator root` prints it, because only that program knows the collector's
+//! `quorate-collector root-identity` prints it, because only that program knows the collector's
 //! configuration and state.
 
 use std::path::{Path, PathBuf};
@@ -84,10 +84,10 @@ fn is_own_collector(collector: &str, enrolment: Option<&Enrolment>, has_agent: b
     })
 }
 
-/// Runs `quorate-collector operator root`, and parses the identity that it prints.
+/// Runs `quorate-collector root-identity`, and parses the identity that it prints.
 fn fetch_credentials(program: &Path) -> Result<Option<OperatorsFile>, String> {
     let mut command = Command::new(program);
-    command.args(["operator", "root"]).stdin(Stdio::null());
+    command.arg("root-identity").stdin(Stdio::null());
     let output = command.output().map_err(|error| error.to_string())?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);

@@ -1,7 +1,7 @@
 //! The client for a collector.
 //!
 //! The operator's file holds the collector's addresses, the trusted CA and the operator's identity.
-//! `quorate-collector operator add` writes it. It contains a key, so it is rejected if others can
+//! `quorate-collector add operator` writes it. It contains a key, so it is rejected if others can
 //! read it. Root on a node needs no file: the node's agent forwards the requests. Nor does root on
 //! the collector's machine.
 
@@ -100,13 +100,13 @@ fn parse_host_port(text: &str) -> Result<String, &'static str> {
 pub(crate) enum ClientError {
     #[error(
         "cannot ask a collector: no agent runs here, and there is no operator's file. On a node, run `systemctl \
-         start quorate-agent`. Elsewhere, run `quorate-collector operator add NAME --out FILE` on the collector, \
+         start quorate-agent`. Elsewhere, run `quorate-collector add operator NAME --out FILE` on the collector, \
          and copy FILE here with mode 0600; looked for {}",
         join_missing_paths(tried)
     )]
     NoIdentity { tried: Vec<PathBuf> },
     #[error(
-        "there is no {}: create it on the collector with `quorate-collector operator add NAME --out FILE`, then \
+        "there is no {}: create it on the collector with `quorate-collector add operator NAME --out FILE`, then \
          pass it with --identity",
         path.display()
     )]

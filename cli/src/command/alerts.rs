@@ -84,7 +84,7 @@ enum AlertsError {
     )]
     NotOnCollector(String),
     #[error(
-        "only root on the collector's machine can change receivers: run `{command}`. For the collector on this machine, run `quorate-collector receiver {verb}` as root"
+        "only root on the collector's machine can change receivers: run `{command}`. For the collector on this machine, run `quorate-collector {verb} receiver` as root"
     )]
     OtherCollector { command: String, verb: String },
     #[error("a node cannot send test alerts. Use Settings on the page, or run `{0}`")]
@@ -218,12 +218,12 @@ fn print_test_results(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
     answer::print_with_code(code, &text)
 }
 
-/// Replaces this process with `quorate-collector receiver VERB WORDS`. Returns only on failure.
+/// Replaces this process with `quorate-collector VERB receiver WORDS`. Returns only on failure.
 fn exec_collector(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
     let error = match args.client_args.local_collector_program() {
         Ok(Some(program)) => {
             let mut command = Command::new(program);
-            AlertsError::Exec(command.args(["receiver", verb]).args(words).exec())
+            AlertsError::Exec(command.args([verb, "receiver"]).args(words).exec())
         }
         Ok(None) => not_on_collector_error(args, verb),
         Err(error) => error.into(),

@@ -23,7 +23,7 @@ use crate::render::terminal;
 const APT: &str = include_str!("apt.sh");
 /// Each join gets a token of its own. That of `init` would keep the port for joining open for a day.
 const SET_UP: &str = r#"quorate-collector init --address="$1"
-quorate-collector token revoke -- "$(quorate-collector token list | awk 'NR == 2 { print $1 }')""#;
+quorate-collector remove token -- "$(quorate-collector list token | awk 'NR == 2 { print $2 }')""#;
 const REMOVE_SHARED_DIR: &str =
     r#"rm -rf "$1" || { echo 'Changing /etc/pve needs quorum.' >&2; exit 1; }"#;
 /// Includes two minutes for apt's lock, and copying to a slow machine.
@@ -55,7 +55,7 @@ impl RunArgs {
     }
 }
 
-/// The output of `quorate-collector token create --json`.
+/// The output of `quorate-collector add token --json`.
 #[derive(Deserialize)]
 struct Token {
     id: String,
@@ -128,7 +128,7 @@ impl<'a> Executor<'a> {
             return;
         };
         for id in &self.tokens {
-            let _ = collector.run(r#"quorate-collector token revoke -- "$1""#, &[id]);
+            let _ = collector.run(r#"quorate-collector remove token -- "$1""#, &[id]);
         }
     }
 
@@ -194,7 +194,7 @@ impl<'a> Executor<'a> {
 
         let collector = self.site.collector_machine();
         let collector = collector.ok_or(SetupError::NoCollector)?;
-        let create = r#"quorate-collector token create --json --for 10m "$@""#;
+        let create = r#"quorate-collector add token --json --for 10m "$@""#;
         let token: Token = collector.run_json(create, &args)?;
         self.tokens.push(token.id.clone());
 

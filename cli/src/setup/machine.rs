@@ -65,7 +65,7 @@ pub(crate) enum SetupError {
     )]
     OtherCluster { collector: String, cluster: String },
     #[error(
-        "cannot tell which clusters {collector} monitors: `quorate-collector node list` fails there"
+        "cannot tell which clusters {collector} monitors: `quorate-collector list node` fails there"
     )]
     UnknownClusters { collector: String },
     #[error("nothing was changed; --yes goes ahead without the question")]

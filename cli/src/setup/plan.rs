@@ -412,7 +412,7 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
     if let Some(nodes) = list_nodes_where(site, |node| is_enrolled_elsewhere(site, node)) {
         notes.push(format!(
             "The agent on {nodes} reported for another cluster until now. Remove it from that one with \
-             `quorate-collector node revoke NODE --cluster CLUSTER`."
+             `quorate-collector remove node NODE --cluster CLUSTER`."
         ));
     }
     notes
@@ -448,7 +448,7 @@ fn uninstall_notes(site: &Site) -> Vec<String> {
             host.name()
         )),
         None if site.nodes.iter().any(|node| node.survey.enrolment.is_some()) => notes.push(
-            "The collector stays, and will report these nodes as silent until you run `quorate-collector node revoke \
+            "The collector stays, and will report these nodes as silent until you run `quorate-collector remove node \
              NODE` there. To remove it too, add --collector HOST."
                 .to_owned(),
         ),

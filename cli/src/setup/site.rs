@@ -68,7 +68,7 @@ pub(super) struct Survey {
     pub(super) collector_nodes: Option<Vec<KnownNode>>,
 }
 
-/// A row of `quorate-collector node list --json`.
+/// A row of `quorate-collector list node --json`.
 #[derive(Debug, Deserialize)]
 pub(super) struct KnownNode {
     pub(super) cluster: KnownCluster,

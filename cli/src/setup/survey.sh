@@ -28,7 +28,10 @@ done
 # The collector's unit has the same condition.
 is_set_up=$(is test -e /var/lib/quorate/collector/ca/key.pem)
 nodes=null
-if [ "$is_set_up" = true ]; then nodes=$(quorate-collector node list --json) || nodes=null; fi
+if [ "$is_set_up" = true ]; then
+  # The second form is that of 0.1.0, which is surveyed before its upgrade.
+  nodes=$(quorate-collector list node --json || quorate-collector node list --json) || nodes=null
+fi
 
 # Agents use the UUID in the subject of Proxmox VE's CA as the cluster's id, or else its key's digest.
 ca=/etc/pve/pve-root-ca.pem

@@ -35,7 +35,7 @@ const MAX_NAME_BYTES: usize = 255;
 /// The most failures per address and minute. Guessing a 160-bit secret is hopeless anyway.
 const MAX_FAILURES: u32 = 30;
 /// The error for every bad token. It is always the same, to reveal nothing about existing tokens.
-const BAD_TOKEN: &str = "this token is invalid, expired, or for another cluster or node: run `quorate-collector token create` on the collector for a new one";
+const BAD_TOKEN: &str = "this token is invalid, expired, or for another cluster or node: run `quorate-collector add token` on the collector for a new one";
 
 /// The implementation of the Enrolment service.
 #[derive(Debug)]

@@ -1,30 +1,19 @@
-//! `quorate-collector key add|list|revoke`: keys that give programs read access to the JSON API.
+//! `quorate-collector add key`: keys that give programs read access to the JSON API.
 
 use anyhow::bail;
 use facts::name::NodeName;
-use facts::name::identity::{ClusterId, Identity, Role};
+use facts::name::identity::{Identity, Role};
 use jiff::Timestamp;
-use serde::Serialize;
 
-use super::operator::parse_name;
-use super::table::table;
-use super::{ConfigArg, ListArgs, ScopeArg};
+use super::{ConfigArg, ScopeArg};
 use crate::access::identity::access_token::AccessTokenKind;
 use crate::access::identity::audit::AuditActor;
 use crate::access::identity::node::KnownCluster;
-use crate::command::exit::{print, print_json};
-
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum KeyCommand {
-    Add(Add),
-    /// Lists the keys
-    List(ListArgs),
-    Revoke(Revoke),
-}
+use crate::command::exit::print;
 
 /// Creates a key with which a program reads all that a viewer sees; it is shown only once
 #[derive(Debug, clap::Args)]
-pub(crate) struct Add {
+pub(crate) struct AddKey {
     #[command(flatten)]
     config_file: ConfigArg,
     /// A name for the key: letters, digits, '-', '_' and '.'
@@ -34,43 +23,24 @@ pub(crate) struct Add {
     scope: ScopeArg,
 }
 
-/// Revokes all keys with this name, at once
-#[derive(Debug, clap::Args)]
-pub(crate) struct Revoke {
-    #[command(flatten)]
-    config_file: ConfigArg,
-    #[arg(value_parser = parse_name)]
-    name: NodeName,
-}
-
-pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
-    match command {
-        KeyCommand::Add(args) => add_key(args),
-        KeyCommand::List(args) => list_keys(args),
-        KeyCommand::Revoke(args) => revoke_keys(args),
-    }
-}
-
-fn revoke_keys(args: &Revoke) -> anyhow::Result<()> {
-    let (_, identities) = args.config_file.open()?;
-    let name = &args.name;
-    if identities.end_access_keys(name.as_str())? == 0 {
-        bail!("there is no key for {name}: see `quorate-collector key list`");
-    }
-
-    let did = format!("revoked the keys of {name}");
-    AuditActor::terminal().log(&did);
-    print(&did)
+fn parse_name(text: &str) -> Result<NodeName, String> {
+    // A key's name follows the rules for node names. Replace the error message, which mentions
+    // nodes.
+    NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
 }
 
 /// Creates an API key, and prints how to use it.
-fn add_key(args: &Add) -> anyhow::Result<()> {
+pub(super) fn add(args: &AddKey) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
     let Some(page) = config.page(&identities)? else {
         bail!("keys need the page, which is off: set `web.listen` in the configuration");
     };
 
-    let holder = Identity::person(args.scope.cluster.clone(), Role::Viewer, args.name.clone())?;
+    let holder = Identity::person(
+        args.scope.cluster_id(&identities)?,
+        Role::Viewer,
+        args.name.clone(),
+    )?;
     let address = page.address();
     let mut clusters = identities.clusters()?;
     clusters.retain(|cluster| holder.belongs_to(&cluster.id));
@@ -106,34 +76,4 @@ fn examples_per_cluster(clusters: &[KnownCluster], uses: impl Fn(&str) -> String
             paragraphs.join("\n\n")
         }
     }
-}
-
-#[derive(Serialize)]
-struct KeyRow {
-    name: String,
-    cluster: Option<ClusterId>,
-    made: Timestamp,
-}
-
-fn list_keys(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.config_file.open()?;
-    let mut listed = Vec::new();
-    for key in identities.access_keys()? {
-        let holder = Identity::parse(&key.holder)?;
-        listed.push(KeyRow {
-            name: holder.name().as_str().to_owned(),
-            cluster: holder.cluster().cloned(),
-            made: Timestamp::from_second(key.made_unix_s)?,
-        });
-    }
-
-    if args.output.json {
-        return print_json(&listed);
-    }
-    let row = |key: KeyRow| {
-        let cluster = key.cluster.map_or("all".to_owned(), String::from);
-        [key.name, format!("{:.0}", key.made), cluster]
-    };
-    let rows: Vec<[String; 3]> = listed.into_iter().map(row).collect();
-    print(table(["NAME", "MADE", "CLUSTER"], &rows))
 }

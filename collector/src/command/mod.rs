@@ -1,16 +1,19 @@
 //! The subcommands of `quorate-collector`, one file each.
 
+pub(crate) mod add;
 pub mod backup;
 pub(crate) mod check_config;
 pub(crate) mod exit;
 pub(crate) mod init;
 pub(crate) mod key;
 pub(crate) mod lifetime;
+pub(crate) mod list;
 pub(crate) mod member;
 pub(crate) mod move_store;
-pub(crate) mod node;
 pub(crate) mod operator;
 pub(crate) mod receiver;
+pub(crate) mod remove;
+pub(crate) mod rename_cluster;
 pub(crate) mod replace_ca;
 pub(crate) mod replay;
 pub(crate) mod reset_ledger;
@@ -89,22 +92,26 @@ struct OutputArg {
 /// The clusters that a key or a person can see.
 #[derive(Debug, clap::Args)]
 struct ScopeArg {
-    /// Limit it to the cluster with this id. Default: all clusters
-    #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
-    cluster: Option<ClusterId>,
+    /// Limit it to the cluster with this name or id. Default: all clusters
+    #[arg(long, value_name = "CLUSTER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    cluster: Option<String>,
 }
 
-fn parse_cluster_id(text: &str) -> Result<ClusterId, String> {
-    ClusterId::new(text).map_err(|bad| bad.to_string())
+impl ScopeArg {
+    /// Returns `None` for all clusters.
+    fn cluster_id(&self, identities: &Identities) -> anyhow::Result<Option<ClusterId>> {
+        let text = self.cluster.as_deref();
+        text.map(|text| find_cluster_id(identities, text))
+            .transpose()
+    }
 }
 
-/// The arguments of every `list` command.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    config_file: ConfigArg,
-    #[command(flatten)]
-    output: OutputArg,
+/// Finds a cluster by name or id. An id can also be that of a cluster which has not joined yet.
+fn find_cluster_id(identities: &Identities, text: &str) -> anyhow::Result<ClusterId> {
+    match ClusterId::new(text) {
+        Ok(id) => Ok(id),
+        Err(_) => Ok(identities.find_cluster(text)?.id),
+    }
 }
 
 fn switch_to_state_dir_owner(config: &Config) -> anyhow::Result<()> {

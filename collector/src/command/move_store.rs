@@ -46,7 +46,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
     store.migrate_from_sqlite(&config, identities)?;
     print(format!(
-        "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector member add`.\n\
+        "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector add member`.\n\
          You can delete {DATABASE}.moved in {}.",
         config.state_dir.display()
     ))
@@ -88,7 +88,7 @@ impl TargetStore {
     pub(super) fn check_empty(&self) -> Result<()> {
         ensure!(
             self.owner.is_none(),
-            "this database holds a collector already: use an empty one, or run `quorate-collector member add` on that collector"
+            "this database holds a collector already: use an empty one, or run `quorate-collector add member` on that collector"
         );
         ensure!(
             self.server

@@ -1,4 +1,4 @@
-//! `quorate-collector operator add|list|revoke|unbind|root`: certificates for operators and viewers.
+//! `quorate-collector add operator`, `unbind` and `root-identity`: the certificates of people.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -7,31 +7,19 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use facts::name::NodeName;
-use facts::name::identity::{ClusterId, Identity, IdentityName, Role};
+use facts::name::identity::{Identity, IdentityName, Role};
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::table::table;
-use super::{ConfigArg, ListArgs, ScopeArg, add_permission_hint, switch_to_state_dir_owner};
+use super::{ConfigArg, ScopeArg, add_permission_hint, switch_to_state_dir_owner};
 
 use crate::access::addresses::AgentAddresses;
 use crate::access::identity::ca::pem;
 use crate::access::identity::{Identities, IdentityError};
 use crate::command::exit::{note, print, print_json};
 use crate::config::Config;
-
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum OperatorCommand {
-    Add(AddOperator),
-    /// Lists operators and viewers
-    List(ListArgs),
-    Revoke(RevokeOperator),
-    Unbind(UnbindOperator),
-    Root(RootOperator),
-}
 
 /// Makes a certificate for a person, as a file for `quorate`; revokes the person's files with other rights
 #[derive(Debug, clap::Args)]
@@ -57,15 +45,6 @@ pub(crate) enum OperatorRole {
     Viewer,
 }
 
-/// Revokes all certificates of an operator or viewer, at once
-#[derive(Debug, clap::Args)]
-pub(crate) struct RevokeOperator {
-    #[command(flatten)]
-    config_file: ConfigArg,
-    #[arg(value_parser = IdentityName::existing, allow_hyphen_values = true)]
-    name: IdentityName,
-}
-
 /// Detaches an account from its user at the OpenID provider; the next login under its name binds it again
 #[derive(Debug, clap::Args)]
 pub(crate) struct UnbindOperator {
@@ -82,38 +61,19 @@ pub(crate) struct RootOperator {
     config_file: ConfigArg,
 }
 
-pub(super) fn parse_name(text: &str) -> Result<NodeName, String> {
-    // A person's name follows the rules for node names. Replace the error message, which mentions
-    // nodes.
-    NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
+pub(crate) fn unbind(UnbindOperator { config_file, name }: &UnbindOperator) -> anyhow::Result<()> {
+    let (_, identities) = config_file.open()?;
+    if !identities.unbind(name)? {
+        bail!("{name} is not bound to a user of the provider");
+    }
+    print(format!(
+        "unbound {name}. Its sessions stay open: to end them, run `{}`",
+        shell!("quorate-collector remove operator").exact_arg(name.as_str())
+    ))
 }
 
-pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
-    match command {
-        OperatorCommand::Add(args) => add_operator(args),
-        OperatorCommand::List(args) => list_operators(args),
-        OperatorCommand::Root(args) => print_json(&root_credentials(args)?),
-        OperatorCommand::Revoke(args) => {
-            let (_, identities) = args.config_file.open()?;
-            let name = args.name.as_str();
-            match identities.revoke_person(name, Timestamp::now())? {
-                0 => {
-                    bail!("{name} has no valid certificate: see `quorate-collector operator list`")
-                }
-                _ => print(format!("revoked all certificates of {name}")),
-            }
-        }
-        OperatorCommand::Unbind(UnbindOperator { config_file, name }) => {
-            let (_, identities) = config_file.open()?;
-            if !identities.unbind(name)? {
-                bail!("{name} is not bound to a user of the provider");
-            }
-            print(format!(
-                "unbound {name}. Its sessions stay open: to end them, run `{}`",
-                shell!("quorate-collector operator revoke").exact_arg(name.as_str())
-            ))
-        }
-    }
+pub(crate) fn print_root_identity(args: &RootOperator) -> anyhow::Result<()> {
+    print_json(&root_credentials(args)?)
 }
 
 /// The credentials file that `quorate` reads.
@@ -173,7 +133,7 @@ fn root_credentials(args: &RootOperator) -> anyhow::Result<Option<Credentials>> 
 }
 
 /// Issues a certificate for a person, and writes the credentials to a file or to standard output.
-fn add_operator(args: &AddOperator) -> anyhow::Result<()> {
+pub(super) fn add(args: &AddOperator) -> anyhow::Result<()> {
     // Create the file first, as the calling user, so that no certificate is issued and then lost.
     let file = args.out.as_deref().map(create_private_file).transpose()?;
     let (config, identities) = args.config_file.open()?;
@@ -181,7 +141,7 @@ fn add_operator(args: &AddOperator) -> anyhow::Result<()> {
         OperatorRole::Operator => Role::Operator,
         OperatorRole::Viewer => Role::Viewer,
     };
-    let identity = Identity::person(args.scope.cluster.clone(), role, args.name.clone())?;
+    let identity = Identity::person(args.scope.cluster_id(&identities)?, role, args.name.clone())?;
     let own = config.own_addresses(&identities)?;
     let overridden = identities.overridden_by(&identity)?;
     let (issued, key) = identities.add_person(&identity, Timestamp::now())?;
@@ -245,51 +205,4 @@ fn create_private_file(path: &Path) -> anyhow::Result<(&Path, File)> {
         .open(path);
     let cannot = || format!("cannot create {}, which must be a new file", path.display());
     Ok((path, made.with_context(cannot)?))
-}
-
-#[derive(Serialize)]
-struct OperatorRow {
-    name: String,
-    role: Role,
-    cluster: Option<ClusterId>,
-    serial: String,
-    not_after: Timestamp,
-    standing: &'static str,
-}
-
-fn list_operators(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.config_file.open()?;
-    let now = Timestamp::now();
-    let people = identities.people()?.into_iter().map(|known| OperatorRow {
-        name: known.identity.name().as_str().to_owned(),
-        role: known.identity.role(),
-        cluster: known.identity.cluster().cloned(),
-        serial: known.serial,
-        not_after: known.not_after,
-        standing: if known.revoked.is_some() {
-            "revoked"
-        } else if known.not_after <= now {
-            "expired"
-        } else {
-            "good"
-        },
-    });
-    let people: Vec<OperatorRow> = people.collect();
-    if args.output.json {
-        return print_json(&people);
-    }
-
-    let rows: Vec<[String; 5]> = people
-        .into_iter()
-        .map(|person| {
-            [
-                person.name,
-                person.role.to_string(),
-                person.standing.to_owned(),
-                format!("{:.0}", person.not_after),
-                person.cluster.map_or("all".to_owned(), String::from),
-            ]
-        })
-        .collect();
-    print(table(["NAME", "ROLE", "STATE", "UNTIL", "CLUSTER"], &rows))
 }

@@ -22,10 +22,10 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let mut lines = vec![
         "The CA is replaced. All certificates, tokens, logins and keys are revoked. Next:",
         "- Run `quorate install --collector HOST` on one node of each cluster. Until then, it is not monitored.",
-        "- Give people new files with `quorate-collector operator add`, and make new keys with `quorate-collector key add`.",
+        "- Give people new files with `quorate-collector add operator`, and make new keys with `quorate-collector add key`.",
     ];
     if has_members {
-        lines.push("- Change PostgreSQL's password. Set up the other members again with `quorate-collector member add`.");
+        lines.push("- Change PostgreSQL's password. Set up the other members again with `quorate-collector add member`.");
     }
     lines.push("- Make a new backup, and delete the old ones.");
     print(lines.join("\n"))

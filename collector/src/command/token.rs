@@ -1,30 +1,19 @@
-//! `quorate-collector token create|list|revoke`.
+//! `quorate-collector add token`: lets nodes join.
 
 use std::time::Duration;
 
-use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use serde::Serialize;
 
 use super::init::{join_address, join_command};
-use super::lifetime;
-use super::table::table;
-use super::{ConfigArg, ListArgs, OutputArg};
+use super::{ConfigArg, OutputArg, find_cluster_id, lifetime};
 use crate::access::identity::Identities;
-use crate::access::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenState};
+use crate::access::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
 use crate::command::exit::{print, print_json};
-
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum TokenCommand {
-    Create(CreateToken),
-    /// Lists the tokens, with expiry and remaining uses
-    List(ListArgs),
-    Revoke(RevokeToken),
-}
 
 /// Creates a token for `quorate-agent join`; it is shown only once
 #[derive(Debug, clap::Args)]
-pub(crate) struct CreateToken {
+pub(crate) struct AddToken {
     #[command(flatten)]
     config_file: ConfigArg,
     /// How long it is valid
@@ -43,27 +32,6 @@ pub(crate) struct CreateToken {
     output: OutputArg,
 }
 
-/// Revokes a token
-#[derive(Debug, clap::Args)]
-pub(crate) struct RevokeToken {
-    #[command(flatten)]
-    config_file: ConfigArg,
-    /// The token's id in `token list`
-    id: String,
-}
-
-pub(crate) fn run(command: &TokenCommand) -> anyhow::Result<()> {
-    match command {
-        TokenCommand::Create(args) => create_and_print_token(args),
-        TokenCommand::List(args) => list_tokens(args),
-        TokenCommand::Revoke(args) => {
-            let (_, identities) = args.config_file.open()?;
-            identities.revoke_token(&args.id, Timestamp::now())?;
-            print(format!("token {} is revoked", args.id))
-        }
-    }
-}
-
 #[derive(Serialize)]
 struct NewTokenJson {
     id: String,
@@ -74,7 +42,7 @@ struct NewTokenJson {
     uses: u32,
 }
 
-fn create_and_print_token(args: &CreateToken) -> anyhow::Result<()> {
+pub(super) fn add(args: &AddToken) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
     let (new, purpose) = make_token(args, &identities)?;
     let mut command = join_command(&config, &identities, &new)?;
@@ -99,7 +67,7 @@ fn create_and_print_token(args: &CreateToken) -> anyhow::Result<()> {
 }
 
 /// Makes the token, and describes what it is for.
-fn make_token(args: &CreateToken, identities: &Identities) -> anyhow::Result<(NewToken, String)> {
+fn make_token(args: &AddToken, identities: &Identities) -> anyhow::Result<(NewToken, String)> {
     let now = Timestamp::now();
     if let Some(name) = &args.replace {
         let node = identities.find_node(name, args.cluster.as_deref())?;
@@ -119,66 +87,9 @@ fn make_token(args: &CreateToken, identities: &Identities) -> anyhow::Result<(Ne
         ));
     };
 
-    // An id can also be that of a cluster which has not joined yet.
-    let cluster = match ClusterId::new(text) {
-        Ok(id) => id,
-        Err(_) => identities.find_cluster(text)?.id,
-    };
+    let cluster = find_cluster_id(identities, text)?;
     let new = identities.make_token(Some(&cluster), args.uses, args.lifetime, now)?;
     Ok((new, format!("for {} new nodes of {text}", args.uses)))
-}
-
-#[derive(Serialize)]
-struct TokenRow {
-    #[serde(flatten)]
-    token: Token,
-    standing: TokenState,
-}
-
-fn list_tokens(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.config_file.open()?;
-    let now = Timestamp::now();
-    let tokens: Vec<TokenRow> = identities
-        .tokens()?
-        .into_iter()
-        .map(|token| TokenRow {
-            standing: token.state_at(now),
-            token,
-        })
-        .collect();
-    if args.output.json {
-        return print_json(&tokens);
-    }
-
-    let rows: Vec<[String; 6]> = tokens.into_iter().map(table_row).collect();
-    let heads = [
-        "TOKEN",
-        "REPLACES",
-        "STATE",
-        "UNTIL",
-        "USES LEFT",
-        "CLUSTER",
-    ];
-    print(table(heads, &rows))
-}
-
-fn table_row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
-    let standing = match standing {
-        TokenState::Good => "good",
-        TokenState::Expired => "expired",
-        TokenState::UsedUp => "used up",
-        TokenState::Revoked => "revoked",
-    };
-    [
-        token.id,
-        token
-            .replaces
-            .map_or("-".to_owned(), |node| node.to_string()),
-        standing.to_owned(),
-        format!("{:.0}", token.not_after),
-        token.uses_left.to_string(),
-        token.cluster.map_or("a new one".to_owned(), String::from),
-    ]
 }
 
 const _: () = assert!(JOIN_LIFETIME.as_secs() == 24 * 3_600, "as --for says");

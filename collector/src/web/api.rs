@@ -31,7 +31,7 @@ pub(super) async fn serve_api(
 ) -> Response {
     let query = uri.query().unwrap_or_default();
     let Some(peer) = server.api_caller(&parts) else {
-        let why = "no login: send a key of `quorate-collector key add NAME` as `Authorization: Bearer KEY`";
+        let why = "no login: send a key of `quorate-collector add key NAME` as `Authorization: Bearer KEY`";
         return json_error_response(StatusCode::UNAUTHORIZED, why);
     };
 

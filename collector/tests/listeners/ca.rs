@@ -99,7 +99,7 @@ async fn new_ca_ends_everything_of_the_old_one() {
     let authority = fixture.identities.authority();
     let dir = tempfile::tempdir().unwrap();
     let with_page = place_of(fixture.state.path(), dir.path());
-    done(&with_page, &["key", "add", "lobby"]);
+    done(&with_page, &["add", "key", "lobby"]);
 
     // A collector that was not stopped first does not go on with the old CA.
     done(&config, &["replace-ca"]);
@@ -114,8 +114,8 @@ async fn new_ca_ends_everything_of_the_old_one() {
             .is_enrolment_open(Timestamp::now())
             .unwrap()
     );
-    assert!(!done(&with_page, &["key", "list"]).contains("lobby"));
-    assert!(done(&config, &["node", "list"]).contains("must join again"));
+    assert!(!done(&with_page, &["list", "key"]).contains("lobby"));
+    assert!(done(&config, &["list", "node"]).contains("must join again"));
 
     let token = fixture.replacement("pve-01");
     let mut running = Running::start(&config);

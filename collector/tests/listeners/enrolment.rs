@@ -126,7 +126,7 @@ async fn cluster_with_replaced_ca_needs_a_token_for_its_new_id() {
     let refused = fixture.ask_to_enrol(&token, other(&token)).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    let remedy = format!("token create --cluster {OTHER}");
+    let remedy = format!("add token --cluster {OTHER}");
     assert!(refused.message().contains(&remedy), "{refused:?}");
     fixture.log.refused(RefusalReason::Cluster).await;
 
@@ -299,13 +299,13 @@ async fn revoking_ambiguous_node_requires_a_cluster() {
 
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(fixture.state.path(), dir.path());
-    let refused = collector(&config, &["node", "revoke", "pve-01"]);
+    let refused = collector(&config, &["remove", "node", "pve-01"]);
     assert_eq!(refused.status.code(), Some(3));
     let why = complained(&refused);
     for words in ["--cluster", "\"lab\" (5d0f7a10", "\"pve\" (0b9d3a52"] {
         assert!(why.contains(words), "{why}");
     }
-    let output = done(&config, &["node", "revoke", "pve-01", "--cluster", "lab"]);
+    let output = done(&config, &["remove", "node", "pve-01", "--cluster", "lab"]);
     expect!["revoked pve-01 of the cluster lab; `quorate install` joins it again"]
         .assert_eq(output.lines().next().unwrap());
 }

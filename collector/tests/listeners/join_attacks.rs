@@ -77,7 +77,7 @@ async fn replacement_token_takes_one_name_in_one_cluster_once() {
 
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(fixture.state.path(), dir.path());
-    let ambiguous = collector(&config, &["token", "create", "--replace", "pve-01"]);
+    let ambiguous = collector(&config, &["add", "token", "--replace", "pve-01"]);
     assert_eq!(ambiguous.status.code(), Some(3));
 }
 

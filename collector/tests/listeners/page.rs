@@ -97,10 +97,10 @@ impl PageServer {
         post.body(form.to_owned()).send().await.unwrap()
     }
 
-    /// Runs `operator add` with these arguments, and returns the path of its login link.
+    /// Runs `add operator` with these arguments, and returns the path of its login link.
     pub(crate) fn link(&self, args: &[&str]) -> String {
         let output =
-            super::program::collector(&self.config, &[&["operator", "add"], args].concat());
+            super::program::collector(&self.config, &[&["add", "operator"], args].concat());
         let printed = String::from_utf8(output.stderr).unwrap();
         let link = &printed[printed.find("/login/").unwrap()..];
         link.lines().next().unwrap().to_owned()
@@ -164,7 +164,7 @@ pub(crate) fn cookies(response: &Response) -> Vec<String> {
 #[tokio::test]
 async fn api_answer_is_compressed() {
     let page = PageServer::start("");
-    let made = done(&page.config, &["key", "add", "job"]);
+    let made = done(&page.config, &["add", "key", "job"]);
     let key = made
         .split("Bearer ")
         .nth(1)
@@ -366,7 +366,7 @@ async fn openid_login_admits_only_known_users() {
     let stranger = provider.log_in(&page, "anna").await;
     assert_eq!(stranger.status(), StatusCode::FORBIDDEN);
     assert_eq!(cookies(&stranger), Vec::<String>::new());
-    done(&page.config, &["operator", "add", "anna"]);
+    done(&page.config, &["add", "operator", "anna"]);
     let known = provider.log_in(&page, "anna").await;
     assert_eq!(location(&known), "/quorate/");
     let session = cookies(&known).remove(0);
@@ -403,7 +403,7 @@ async fn unverified_mail_address_is_refused() {
     let provider = FakeProvider::start();
     for claim in ["email", "preferred_username"] {
         let page = PageServer::start(&format!("{}oidc.user = '{claim}'\n", provider.config()));
-        done(&page.config, &["operator", "add", "Anna@example.com"]);
+        done(&page.config, &["add", "operator", "Anna@example.com"]);
         for (flag, value, is_admitted) in [
             ("email_verified", json!(false), false),
             ("email_verified", json!("false"), false),
@@ -429,16 +429,16 @@ async fn account_is_bound_to_its_first_subject() {
     let provider = FakeProvider::start();
     let mut page = PageServer::start(&(provider.config() + "oidc.newcomers = 'viewer'\n"));
     let log_in = async |subject, name| provider.log_in_with(&page, user(subject, name)).await;
-    done(&page.config, &["operator", "add", "anna"]);
-    done(&page.config, &["operator", "add", "ben"]);
+    done(&page.config, &["add", "operator", "anna"]);
+    done(&page.config, &["add", "operator", "ben"]);
     location(&log_in("1", "anna").await);
     location(&log_in("2", "eve").await);
     // Eve renames herself to a bound account, to an unbound one, and to escape a revocation.
-    done(&page.config, &["operator", "revoke", "eve"]);
+    done(&page.config, &["remove", "operator", "eve"]);
     for name in ["anna", "ben", "eve2"] {
         refusal(log_in("2", name).await).await;
     }
-    assert!(!done(&page.config, &["operator", "list"]).contains("eve2"));
+    assert!(!done(&page.config, &["list", "operator"]).contains("eve2"));
 
     // The provider has created Anna's user again.
     follow_advice(&page, log_in("3", "anna").await).await;
@@ -459,10 +459,10 @@ async fn newcomer_is_admitted_until_revoked() {
     let page = PageServer::start(&config);
     let session = cookies(&provider.log_in(&page, "ben").await).remove(0);
     assert_eq!(page.reader(&session).await.as_deref(), Some("ben"));
-    let people = done(&page.config, &["operator", "list", "--json"]);
+    let people = done(&page.config, &["list", "operator", "--json"]);
     let people: Value = serde_json::from_str(&people).unwrap();
     assert_eq!(people[0]["role"], "viewer");
-    done(&page.config, &["operator", "revoke", "ben"]);
+    done(&page.config, &["remove", "operator", "ben"]);
     assert_eq!(page.reader(&session).await, None);
     let again = provider.log_in(&page, "ben").await;
     assert_eq!(again.status(), StatusCode::FORBIDDEN);
@@ -474,7 +474,7 @@ async fn login_link_rejects_reuse_cross_site_requests_and_guessing() {
     let file = page.config.with_file_name("anna.json");
     let made = super::program::collector(
         &page.config,
-        &["operator", "add", "anna", "--out", file.to_str().unwrap()],
+        &["add", "operator", "anna", "--out", file.to_str().unwrap()],
     );
     let output = String::from_utf8([made.stdout, made.stderr].concat()).unwrap();
     let link = output
@@ -515,7 +515,7 @@ async fn proxy_login_requires_the_secret_and_one_name() {
     let page = PageServer::start(&format!(
         "web.trusted_proxies = ['127.0.0.1']\nweb.proxy_user = 'Remote-User'\nweb.proxy_secret = '{SECRET}'\n"
     ));
-    done(&page.config, &["operator", "add", "anna"]);
+    done(&page.config, &["add", "operator", "anna"]);
     for (names, secret, is_in) in [
         (&["anna"][..], SECRET, true),
         (&["anna"], "guessed", false),

@@ -87,7 +87,7 @@ async fn revoked_password_never_returns() {
     let page = PageServer::start("");
     page.session(&["anna"], SET).await;
 
-    done(&page.config, &["operator", "revoke", "anna"]);
+    done(&page.config, &["remove", "operator", "anna"]);
     assert_eq!(page.post("/login", LOGIN, &[]).await.status(), 401);
     page.link(&["anna"]);
     assert_eq!(page.post("/login", LOGIN, &[]).await.status(), 401);

@@ -109,7 +109,7 @@ fn busy_metrics_port_does_not_stop_collector() {
 fn init_works_once_and_prints_join_command() {
     let dir = tempfile::tempdir().unwrap();
     let config = place(dir.path());
-    let not_yet = collector(&config, &["token", "list"]);
+    let not_yet = collector(&config, &["list", "token"]);
     assert_eq!(not_yet.status.code(), Some(3));
     let complaint = |output| {
         complained(output)
@@ -144,25 +144,25 @@ fn json_output_of_list_commands_has_no_secrets() {
     done(&config, &["init", "--address", "192.0.2.1"]);
     let made = done(
         &config,
-        &["token", "create", "--for", "2h", "--uses", "3", "--json"],
+        &["add", "token", "--for", "2h", "--uses", "3", "--json"],
     );
     let made: Value = serde_json::from_str(&made).unwrap();
     let secret = made["token"].as_str().unwrap();
-    let listed = done(&config, &["token", "list", "--json"]);
+    let listed = done(&config, &["list", "token", "--json"]);
     assert!(!listed.contains(secret));
     let listed: Value = serde_json::from_str(&listed).unwrap();
     assert_eq!(listed.as_array().unwrap().len(), 2);
     let id = made["id"].as_str().unwrap();
-    done(&config, &["token", "revoke", id]);
-    let table = done(&config, &["token", "list"]);
-    let row = table.lines().find(|line| line.starts_with(id)).unwrap();
+    done(&config, &["remove", "token", id]);
+    let table = done(&config, &["list", "token"]);
+    let row = table.lines().find(|line| line.contains(id)).unwrap();
     assert!(row.contains("revoked"), "{table}");
 
     let file = dir.path().join("anna.json");
     let out = file.to_str().unwrap();
     done(
         &config,
-        &["operator", "add", "anna", "--role", "viewer", "--out", out],
+        &["add", "operator", "anna", "--role", "viewer", "--out", out],
     );
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let text = std::fs::read_to_string(&file).unwrap();
@@ -177,16 +177,16 @@ fn json_output_of_list_commands_has_no_secrets() {
             "{key}"
         );
     }
-    let twice = collector(&config, &["operator", "add", "anna", "--out", out]);
+    let twice = collector(&config, &["add", "operator", "anna", "--out", out]);
     assert_eq!(twice.status.code(), Some(3));
     expect!["error: cannot create FILE, which must be a new file: File exists (os error 17)"]
         .assert_eq(&complained(&twice).trim_end().replace(out, "FILE"));
-    let people = done(&config, &["operator", "list", "--json"]);
+    let people = done(&config, &["list", "operator", "--json"]);
     let people: Value = serde_json::from_str(&people).unwrap();
     assert_eq!(people.as_array().unwrap().len(), 1);
     assert_eq!(people[0]["role"], "viewer");
-    done(&config, &["operator", "revoke", "anna"]);
-    let nobody = collector(&config, &["operator", "revoke", "anna"]);
+    done(&config, &["remove", "operator", "anna"]);
+    let nobody = collector(&config, &["remove", "operator", "anna"]);
     assert_eq!(nobody.status.code(), Some(3));
 }
 
@@ -196,8 +196,9 @@ fn bad_arguments_or_configuration_fail_early() {
     let config = place(dir.path());
     for args in [
         &["tokens"][..],
-        &["token"],
-        &["token", "create", "--for", "1y"],
+        &["add"],
+        &["remove", "anna"],
+        &["add", "token", "--for", "1y"],
     ] {
         assert_eq!(collector(&config, args).status.code(), Some(64), "{args:?}");
     }
@@ -245,13 +246,13 @@ fn running_collector_follows_token_changes_until_sigterm() {
     let mut running = Running::start(&config);
     running.line(&format!("{LISTENING_ON} 127.0.0.1:"));
     running.line(&format!("{ENROLMENT_OPEN_ON} 127.0.0.1:"));
-    let tokens: Value = serde_json::from_str(&done(&config, &["token", "list", "--json"])).unwrap();
+    let tokens: Value = serde_json::from_str(&done(&config, &["list", "token", "--json"])).unwrap();
     done(
         &config,
-        &["token", "revoke", tokens[0]["id"].as_str().unwrap()],
+        &["remove", "token", tokens[0]["name"].as_str().unwrap()],
     );
     running.line(ENROLMENT_CLOSED);
-    done(&config, &["token", "create"]);
+    done(&config, &["add", "token"]);
     running.line(ENROLMENT_OPEN_ON);
     let pid = nix::unistd::Pid::from_raw(running.process.id().try_into().unwrap());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
@@ -273,7 +274,7 @@ async fn operator_credentials_work_until_revoked() {
     done(&config, &["init", "--address", "127.0.0.1"]);
     let mut running = Running::start(&config);
     let line = running.line(&format!("{LISTENING_ON} 127.0.0.1:"));
-    let file: Value = serde_json::from_str(&done(&config, &["operator", "add", "anna"])).unwrap();
+    let file: Value = serde_json::from_str(&done(&config, &["add", "operator", "anna"])).unwrap();
     let pem = |key: &str| file[key].as_str().unwrap().as_bytes().to_vec();
     let tls = proto::tls::client(
         vec![CertificateDer::from_pem_slice(&pem("certificate_pem")).unwrap()],
@@ -290,7 +291,7 @@ async fn operator_credentials_work_until_revoked() {
         tonic::Code::NotFound,
         "there is no cluster yet"
     );
-    done(&config, &["operator", "revoke", "anna"]);
+    done(&config, &["remove", "operator", "anna"]);
     let line = running.line(CONNECTION_CLOSED);
     assert!(line.contains(RefusalReason::Revoked.sentence()), "{line}");
     let refused = checks.list_maintenances(maintenances()).await.unwrap_err();
@@ -304,12 +305,12 @@ fn new_rights_revoke_files_with_other_rights() {
     done(&config, &["init", "--address", "127.0.0.1"]);
     // Adds a file, and returns the role and the start of the cluster of each valid one.
     let add = |options: &[&str]| {
-        done(&config, &[&["operator", "add", "anna"], options].concat());
-        let table = done(&config, &["operator", "list"]);
+        done(&config, &[&["add", "operator", "anna"], options].concat());
+        let table = done(&config, &["list", "operator"]);
         let valid = table.lines().filter(|row| row.contains(" good "));
         let rights = valid.map(|row| {
             let cells: Vec<&str> = row.split_whitespace().collect();
-            format!("{} {}", cells[1], &cells[4][..3])
+            format!("{} {}", cells[4], &cells[3][..3])
         });
         rights.collect::<Vec<_>>().join(", ")
     };
@@ -327,7 +328,31 @@ fn new_rights_revoke_files_with_other_rights() {
 async fn renamed_cluster_is_listed_under_its_new_name() {
     let (fixture, _running, config) = Fixture::program("");
     fixture.agent("pve-01").await;
-    done(&config, &["node", "rename-cluster", "pve", "lab"]);
-    let nodes = done(&config, &["node", "list"]);
-    assert!(nodes.contains("\nlab "), "{nodes}");
+    done(&config, &["rename-cluster", "pve", "lab"]);
+    done(&config, &["add", "operator", "anna", "--cluster", "lab"]);
+    let all = done(&config, &["list"]);
+    for start in [
+        "node pve-01 enrolled lab",
+        "operator anna good lab operator until",
+    ] {
+        let mut rows = all
+            .lines()
+            .map(|row| Vec::from_iter(row.split_whitespace()).join(" "));
+        assert!(rows.any(|row| row.starts_with(start)), "{all}");
+    }
+
+    // Nobody must believe that this has removed her from one cluster only.
+    let refused = collector(&config, &["remove", "operator", "anna", "--cluster", "lab"]);
+    assert_eq!(refused.status.code(), Some(3));
+    assert_eq!(done(&config, &["list"]), all);
+
+    // `quorate install` reads these fields.
+    let nodes: Value = serde_json::from_str(&done(&config, &["list", "node", "--json"])).unwrap();
+    let node = &nodes[0];
+    assert_eq!([&node["name"], &node["standing"]], ["pve-01", "enrolled"]);
+    assert_eq!(
+        [&node["cluster"]["id"], &node["cluster"]["name"]],
+        [CLUSTER, "lab"]
+    );
+    assert!(node["certificate"].is_string());
 }

@@ -59,8 +59,8 @@ async fn delivery_is_remembered_for_its_destination() {
     done(
         &page.config,
         &[
-            "receiver",
             "add",
+            "receiver",
             "Webhook",
             &format!("url=file:{}", file.display()),
         ],
@@ -74,8 +74,8 @@ async fn delivery_is_remembered_for_its_destination() {
     done(
         &page.config,
         &[
-            "receiver",
             "add",
+            "receiver",
             "webhook",
             "--no-test",
             &format!("url={url}"),
@@ -83,7 +83,7 @@ async fn delivery_is_remembered_for_its_destination() {
     );
     wait_for(&page, &session, "go nowhere: 2 receivers untested").await;
 
-    done(&page.config, &["receiver", "remove", "webhook-2"]);
+    done(&page.config, &["remove", "receiver", "webhook-2"]);
     wait_for(&page, &session, "go nowhere: webhook untested").await;
     let record = page.config.with_file_name("state/delivered/webhook");
     let before = fs::read(&record).unwrap();
@@ -170,7 +170,7 @@ async fn only_a_working_receiver_changes_the_file() {
     ] {
         let output = collector(
             &config,
-            &Vec::from_iter(format!("receiver add {args}").split(' ')),
+            &Vec::from_iter(format!("add receiver {args}").split(' ')),
         );
         assert_eq!(output.status.code(), Some(3), "{args}");
         assert!(!complained(&output).contains(SECRET), "{args}");
@@ -179,13 +179,13 @@ async fn only_a_working_receiver_changes_the_file() {
 
     done(
         &config,
-        &["receiver", "add", "webhook", &format!("url={url}")],
+        &["add", "receiver", "webhook", &format!("url={url}")],
     );
     let after = fs::read_to_string(&file).unwrap();
     assert!(after.starts_with(&before) && after.ends_with("to = [\"webhook\"]\n"));
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o660);
 
-    done(&config, &["receiver", "remove", "webhook"]);
+    done(&config, &["remove", "receiver", "webhook"]);
     assert_eq!(fs::read_to_string(&file).unwrap().trim_end(), before);
 }
 
@@ -196,7 +196,7 @@ async fn prompts_hide_secrets_and_keep_answers() {
     let pty = openpty(None, None).unwrap();
     let mut child = Command::new("setsid")
         .args(["--ctty", "--wait", env!("CARGO_BIN_EXE_quorate-collector")])
-        .args(["receiver", "add", "--config", config.to_str().unwrap()])
+        .args(["add", "receiver", "--config", config.to_str().unwrap()])
         .stdin(pty.slave.try_clone().unwrap())
         .stdout(Stdio::null())
         .stderr(pty.slave)

@@ -12,19 +12,19 @@ async fn restore_undoes_revocations_and_loses_keys_and_newer_files() {
     fixture.agent("pve-01").await;
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let config = place_of(fixture.state.path(), dir.path());
-    done(&config, &["operator", "add", "anna"]);
-    done(&config, &["key", "add", "lobby"]);
+    done(&config, &["add", "operator", "anna"]);
+    done(&config, &["add", "key", "lobby"]);
     std::fs::write(fixture.state.path().join(RECORDINGS), "").unwrap();
     let backup = dir.path().join("backup.tar");
     done(&config, &["backup", backup.to_str().unwrap()]);
-    done(&config, &["operator", "revoke", "anna"]);
-    done(&config, &["node", "revoke", "pve-01"]);
-    done(&config, &["operator", "add", "ben"]);
+    done(&config, &["remove", "operator", "anna"]);
+    done(&config, &["remove", "node", "pve-01"]);
+    done(&config, &["add", "operator", "ben"]);
 
     let restored = place_of(&other.path().join("state"), other.path());
     done(&restored, &["restore", backup.to_str().unwrap()]);
     let list = |what| -> Vec<Value> {
-        serde_json::from_str(&done(&restored, &[what, "list", "--json"])).unwrap()
+        serde_json::from_str(&done(&restored, &["list", what, "--json"])).unwrap()
     };
     let people = list("operator");
     assert_eq!(people.len(), 1, "{people:?}");

@@ -33,8 +33,8 @@ async fn maintenance_of_revoked_node_blocks_and_is_reported() {
     .await;
 
     let advice = "run `quorate maintenance end --force pve-01 --reason TEXT`";
-    assert!(!done(&config, &["node", "revoke", "pve-02"]).contains("maintenance"));
-    let output = done(&config, &["node", "revoke", "pve-01"]);
+    assert!(!done(&config, &["remove", "node", "pve-02"]).contains("maintenance"));
+    let output = done(&config, &["remove", "node", "pve-01"]);
     assert!(
         output.contains("root@pve-01") && output.contains(advice),
         "{output}"

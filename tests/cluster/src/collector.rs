@@ -79,8 +79,8 @@ impl Collector {
         self.command(
             rack,
             &[
-                "member",
                 "add",
+                "member",
                 station,
                 "--address",
                 &rack.address(station, 0)?,
@@ -95,7 +95,7 @@ impl Collector {
             running: None,
         };
         member.command(rack, &["restore", FILE, "--member", station])?;
-        member.command(rack, &["operator", "add", station, "--out", OPERATOR])?;
+        member.command(rack, &["add", "operator", station, "--out", OPERATOR])?;
         member.run(rack)?;
         Ok(member)
     }
@@ -111,7 +111,7 @@ impl Collector {
         }
         let init: Vec<&str> = init.iter().map(String::as_str).collect();
         collector.command(rack, &init)?;
-        collector.command(rack, &["operator", "add", "anna", "--out", OPERATOR])?;
+        collector.command(rack, &["add", "operator", "anna", "--out", OPERATOR])?;
         collector.run(rack)?;
         Ok(collector)
     }
@@ -228,7 +228,7 @@ impl Collector {
 
     /// Creates a join token with these options, and waits until the enrolment listener is open.
     pub fn token(&self, rack: &Rack, options: &[&str]) -> Result<Invitation> {
-        let args: Vec<&str> = ["token", "create"].iter().chain(options).copied().collect();
+        let args: Vec<&str> = ["add", "token"].iter().chain(options).copied().collect();
         let output = self.command(rack, &args)?;
         let token = output
             .split(|letter: char| letter.is_whitespace() || letter == '"')

@@ -98,7 +98,7 @@ impl SimulatedCluster {
         let log = fs::File::create(dir.path().join("log"))?;
         let running = LocalProgram::start(collector(dir.path(), &["run"])?.stderr(log))?;
         let count = size.nodes.to_string();
-        let create = ["token", "create", "--uses", &count];
+        let create = ["add", "token", "--uses", &count];
         let printed = shell::output(&mut collector(dir.path(), &create)?)?;
         let mut words = printed.split(|letter: char| letter.is_whitespace() || letter == '"');
         let token = words.find(|word| word.starts_with("quorate1_"));
@@ -236,7 +236,7 @@ to = ["chat"]
     fs::write(path(CONFIG), toml)?;
     shell::output(&mut collector(dir, &["init", "--address", "127.0.0.1"])?)?;
     let operator = path(OPERATOR);
-    let add = ["operator", "add", "you", "--out", &operator];
+    let add = ["add", "operator", "you", "--out", &operator];
     shell::output(&mut collector(dir, &add)?).map(drop)
 }
 

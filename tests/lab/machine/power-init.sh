@@ -25,8 +25,8 @@ listen = "127.0.0.1:7460"
 enrolment.listen = "127.0.0.1:7461"
 TOML
   collector init --address 127.0.0.1 > /dev/null
-  collector token create --uses 100 --json > "$state/token.json"
-  collector operator add lab --role viewer --out "$state/viewer.json" >/dev/null
+  collector add token --uses 100 --json > "$state/token.json"
+  collector add operator lab --role viewer --out "$state/viewer.json" >/dev/null
   sync
 fi
 collector run &

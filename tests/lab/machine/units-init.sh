@@ -254,7 +254,7 @@ check 'it owns what root made' sh -c '[ -z "$(find /var/lib/quorate/collector ! 
 check 'its configuration is closed to others' sh -c '[ "$(stat -c %U:%G:%a /etc/quorate/collector.toml)" = root:quorate:640 ]'
 check 'it reads its configuration again' systemctl reload quorate-collector.service
 poll 60 'it reports the reload' status_matches quorate-collector.service 'Reloaded the configuration\|Waiting for the first'
-token=$(quorate-collector token create --json | jq -r .token)
+token=$(quorate-collector add token --json | jq -r .token)
 listens() { (exec 3<>/dev/tcp/127.0.0.1/7461) 2>/dev/null; }
 poll 60 'the enrolment' listens
 echo "$token" | quorate-agent join 127.0.0.1 --cluster-id "$cluster_id" >/dev/null

@@ -27,7 +27,7 @@ const MAX_TOKEN_BYTES: u64 = 4_096;
 /// uses the token to get a certificate. `quorate install` does this for a whole cluster.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The collector, as `quorate-collector token create` shows it; the port is 7461 if none is given
+    /// The collector, as `quorate-collector add token` shows it; the port is 7461 if none is given
     #[arg(value_name = "HOST[:PORT]")]
     address: String,
     /// This node's name in corosync.conf, if it differs from the host name
@@ -66,7 +66,7 @@ fn read_token(input: impl Read) -> anyhow::Result<JoinToken> {
         .context("cannot read the token from standard input")?;
     anyhow::ensure!(
         !line.trim().is_empty(),
-        "there is no token on standard input: `quorate-collector token create` prints the whole command"
+        "there is no token on standard input: `quorate-collector add token` prints the whole command"
     );
     Ok(line.trim().parse()?)
 }

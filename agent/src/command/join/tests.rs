@@ -41,7 +41,7 @@ fn node_joins_once_and_leaves() {
     expect!["pve-01 of lab is already enrolled with that collector, at ADDRESS; --replace gets a new certificate."].assert_eq(&join_output(&collector, &["--root", root]));
 
     let left = leave::leave(&Leave::parse_from(["leave", "--root", root]).args).unwrap();
-    expect!["pve-01 left the collector at ADDRESS. If the agent runs, restart it: `systemctl restart quorate-agent`. The certificate stays valid; to revoke it: `quorate-collector node revoke pve-01`."].assert_eq(&masked(&left.join("\n")));
+    expect!["pve-01 left the collector at ADDRESS. If the agent runs, restart it: `systemctl restart quorate-agent`. The certificate stays valid; to revoke it: `quorate-collector remove node pve-01`."].assert_eq(&masked(&left.join("\n")));
     assert_eq!(NodeEnrolment::load(&state_dir).unwrap(), None);
 }
 

@@ -182,9 +182,9 @@ async fn refusal_includes_the_collectors_message() {
     let fixture = JoinFixture::start().await;
     let refuse = |status: Status| fixture.collector.answers(|all| all.refusal = Some(status));
     refuse(Status::unauthenticated(
-        "the token is used up; make a new one with `quorate-collector token create`",
+        "the token is used up; make a new one with `quorate-collector add token`",
     ));
-    fixture.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector token create`"]).await;
+    fixture.check_refused(&expect!["the collector refuses the token: the token is used up; make a new one with `quorate-collector add token`"]).await;
     refuse(Status::failed_precondition(
         "the CA of the cluster has changed",
     ));
@@ -241,7 +241,7 @@ async fn error_for_unreachable_collector_includes_hints() {
         token: fixture.collector.token(),
     };
     let why = fixture.join(&invitation, false).await.unwrap_err();
-    expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector token create`): no connection to ADDRESS: Connection refused (os error 111)"].assert_eq(&masked(&why));
+    expect!["cannot reach the collector at ADDRESS. Check that it runs, and that no firewall blocks the port. The port is open only while a token is valid (`quorate-collector add token`): no connection to ADDRESS: Connection refused (os error 111)"].assert_eq(&masked(&why));
 }
 
 #[tokio::test]

@@ -180,7 +180,7 @@ impl<'a> Runner<'a> {
         let client = Client::new(&args.client_args)?;
         if client.is_via_agent() {
             let why = "root on a node can reserve only that node. Run this as root on the collector. Or run \
-                       `quorate-collector operator add NAME --out FILE` there, and pass that file with --identity";
+                       `quorate-collector add operator NAME --out FILE` there, and pass that file with --identity";
             return Err(Stop::new(exit::USAGE, why));
         }
 

@@ -36,7 +36,7 @@ impl StatusText<'_> {
         if answer.clusters.is_empty() && store.is_none_or(|store| store.remote_clusters.is_empty())
         {
             let line = format!(
-                "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
+                "no cluster has joined the collector at {}; `quorate-collector add token` there shows how",
                 answer.address()
             );
             text += &self.styled_line(PLAIN, &line);

@@ -55,7 +55,7 @@ pub enum CaError {
     Parse { path: PathBuf, source: rcgen::Error },
     #[error(
         "{} is not the key of this CA: restore it from a backup, or repeat an interrupted `quorate-collector \
-         replace-ca`. If another member replaced the CA, set this one up again with `quorate-collector member add`",
+         replace-ca`. If another member replaced the CA, set this one up again with `quorate-collector add member`",
         path.display()
     )]
     OtherKey { path: PathBuf },

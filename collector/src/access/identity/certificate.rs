@@ -146,7 +146,7 @@ impl Identities {
 
 /// Returns the command that gives a person a new file with the same rights.
 pub(crate) fn new_file_command(person: &Identity) -> ShellCommand {
-    let mut command = shell!("quorate-collector operator add").exact_arg(person.name().as_str());
+    let mut command = shell!("quorate-collector add operator").exact_arg(person.name().as_str());
     if person.role() == Role::Viewer {
         command = command.words("--role viewer");
     }

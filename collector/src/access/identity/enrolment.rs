@@ -65,7 +65,7 @@ pub enum NotEnrolled {
     OtherNode { id: String },
     #[error(
         "its token is for a new cluster, and this one is known. Run `quorate install` again, or make a token with `{}`",
-        shell!("quorate-collector token create --cluster {}", cluster)
+        shell!("quorate-collector add token --cluster {}", cluster)
     )]
     KnownCluster { cluster: ClusterId },
     #[error("its cluster has reached the limit of {MAX_NODES} nodes")]
@@ -77,7 +77,7 @@ pub enum NotEnrolled {
     #[error(
         "the name {node} is taken or was revoked. To give it to this machine, run `quorate install` again, or make \
          a token with `{}`",
-        shell!("quorate-collector token create --replace {} --cluster {}", node, cluster)
+        shell!("quorate-collector add token --replace {} --cluster {}", node, cluster)
     )]
     NameTaken { node: NodeName, cluster: ClusterId },
     #[error(
@@ -87,7 +87,7 @@ pub enum NotEnrolled {
     OtherAuthority { known: String, own: String },
     #[error(
         "a cluster {name:?} with the same node names is known under another id. If its CA was \
-         replaced, or this is another cluster, give it its own token: `quorate-collector token create --cluster \
+         replaced, or this is another cluster, give it its own token: `quorate-collector add token --cluster \
          {claimed}`"
     )]
     ReplacedCa { name: String, claimed: ClusterId },

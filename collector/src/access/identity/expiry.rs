@@ -94,7 +94,7 @@ impl Identities {
             reminders.push(Expiry {
                 cluster: None,
                 sentence: format!(
-                    "the token {id} expires on {}: make a new one with `quorate-collector token create`",
+                    "the token {id} expires on {}: make a new one with `quorate-collector add token`",
                     format_date(until)
                 ),
             });
@@ -146,7 +146,7 @@ mod tests {
         };
         assert_eq!(after(300), [""; 0]);
         let [only] = after(340).try_into().unwrap();
-        expect!["anna's file for `quorate` expires on 2028-01-15: make a new one with `quorate-collector operator add anna --out FILE`"].assert_eq(&only);
+        expect!["anna's file for `quorate` expires on 2028-01-15: make a new one with `quorate-collector add operator anna --out FILE`"].assert_eq(&only);
         assert_eq!(after(366), [""; 0]);
         identities.record_backup(now).unwrap();
         assert_eq!(after(29), [""; 0]);

@@ -25,13 +25,13 @@ pub(crate) enum BindingError {
     #[error(
         "The account {0} belongs to another user of the provider. If it is yours, ask an administrator to run \
          `{command}`.",
-        command = shell!("quorate-collector operator unbind").exact_arg(.0.as_str())
+        command = shell!("quorate-collector unbind").exact_arg(.0.as_str())
     )]
     OtherUser(IdentityName),
     #[error(
         "You logged in as {0} before. If your name has changed, ask an administrator to run \
          `{command}`.",
-        command = shell!("quorate-collector operator unbind").exact_arg(.0.as_str())
+        command = shell!("quorate-collector unbind").exact_arg(.0.as_str())
     )]
     OtherAccount(IdentityName),
     #[error(transparent)]

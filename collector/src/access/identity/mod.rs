@@ -102,7 +102,7 @@ pub enum IdentityError {
     #[error("cannot use the identities in the database")]
     Store(#[from] DatabaseError),
     #[error(
-        "there is no member {name}: `quorate-collector member add` on another member makes one"
+        "there is no member {name}: `quorate-collector add member` on another member makes one"
     )]
     NoMember { name: String },
     #[error("cannot set up TLS to the other members")]
@@ -295,7 +295,7 @@ impl Identities {
         }
     }
 
-    /// Returns the addresses given to `init` or `member add`, as HOST or HOST:PORT.
+    /// Returns the addresses given to `init` or `add member`, as HOST or HOST:PORT.
     pub fn addresses(&self) -> Result<Vec<String>, IdentityError> {
         if let Some((name, _)) = self.membership() {
             let own = self

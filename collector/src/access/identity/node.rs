@@ -15,8 +15,7 @@ use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 /// The enrolment state of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnrolmentState {
     /// The node has or had a certificate.
     Enrolled,
@@ -54,7 +53,7 @@ impl fmt::Display for KnownCluster {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownNode {
     pub cluster: KnownCluster,
     pub name: NodeName,
@@ -66,13 +65,13 @@ pub struct KnownNode {
 
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    #[error("there is no node {name} here: see `quorate-collector node list`")]
+    #[error("there is no node {name} here: see `quorate-collector list node`")]
     NoSuch { name: String },
     #[error(
         "several clusters have a node {name}: name one of them with --cluster NAME, or by its id: {}", clusters.join(", ")
     )]
     Several { name: String, clusters: Vec<String> },
-    #[error("no cluster here has the id or name {text:?}: see `quorate-collector node list`")]
+    #[error("no cluster here has the id or name {text:?}: see `quorate-collector list node`")]
     NoSuchCluster { text: String },
     #[error("several clusters are called {name:?}: choose one by its id ({})", ids.join(", "))]
     SeveralClusters { name: String, ids: Vec<String> },

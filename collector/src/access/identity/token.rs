@@ -10,7 +10,6 @@ use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use proto::token::{BadToken, JoinToken, fingerprint};
-use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::parse_timestamp;
@@ -27,8 +26,7 @@ pub const JOIN_USES: u32 = 32;
 const REMEMBERED_S: i64 = 30 * 86_400;
 
 /// The state of a token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenState {
     Good,
     Expired,
@@ -37,7 +35,7 @@ pub enum TokenState {
 }
 
 /// A token's record in the database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     /// The id by which the token is listed and revoked. It reveals nothing about the secret.
     pub id: String,
@@ -75,7 +73,7 @@ pub struct NewToken {
 
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
-    #[error("there is no token {id}: see `quorate-collector token list`")]
+    #[error("there is no token {id}: see `quorate-collector list token`")]
     NoSuch { id: String },
     #[error("cannot create a token")]
     Mint(#[source] BadToken),

@@ -40,7 +40,7 @@ pub(crate) struct Restore {
     /// The key file from `age-keygen`, for an encrypted backup
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
-    /// Become this member, with the file that `member add` wrote
+    /// Become this member, with the file that `add member` wrote
     #[arg(long, value_name = "NAME")]
     member: Option<String>,
 }
@@ -108,7 +108,7 @@ pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
     print(format!(
         "Restored {} from {}. Make sure that the original collector is stopped, then run `systemctl start \
          quorate-collector`.\nAll that happened since the backup is lost. Keys that were revoked since then work \
-         again: look at `quorate-collector node list` and `operator list`, and revoke them once more. Later \
+         again: look at `quorate-collector list`, and remove them once more. Later \
          maintenances and mutes are forgotten: ask whether anybody is working on a node.\nNodes with a newer \
          certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there.",
         config.state_dir.display(),

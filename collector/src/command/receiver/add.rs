@@ -17,7 +17,7 @@ use crate::notify::delivery_record::DeliveryRecord;
 use crate::notify::setup::draft::Draft;
 use crate::notify::{Transport, test_message};
 
-/// Asks what a receiver needs, tests it, and adds it to the configuration
+/// Asks what a receiver needs, tests it, and adds it; `quorate alerts add` runs this
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub(crate) struct Args {
     no_test: bool,
 }
 
-pub(super) fn run(args: &Args) -> anyhow::Result<()> {
+pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let file = ConfigText::open(args.config_file.config.as_deref())?;
     let can_ask = io::stdin().is_terminal();
 
@@ -126,7 +126,7 @@ fn send_test_alert(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
 
     let mut command = Command::new(std::env::current_exe().context(FAILED)?);
     command
-        .args(["receiver", "probe", "--", name])
+        .args(["probe-receiver", "--", name])
         .stdin(Stdio::piped());
     let mut child = command.spawn().context(FAILED)?;
 
@@ -141,7 +141,7 @@ fn send_test_alert(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
 
 /// Sends the test alert in the child process of [`send_test_alert`]. The configuration arrives on
 /// standard input.
-pub(super) fn run_test_child(name: &str) -> anyhow::Result<()> {
+pub(crate) fn run_test_child(name: &str) -> anyhow::Result<()> {
     let config = Config::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
     switch_to_state_dir_owner(&config)?;
 

@@ -1,8 +1,8 @@
-//! `quorate-collector receiver`: the part of `quorate alerts` that needs the collector's machine.
+//! `quorate-collector add|remove receiver`: the part of `quorate alerts` that needs the collector's machine.
 //!
 //! A receiver can run a program and read files. So no request over the network can create one.
 
-mod add;
+pub(crate) mod add;
 mod prompt;
 
 use anyhow::Context as _;
@@ -16,32 +16,7 @@ use crate::config::Config;
 use crate::config::edit::ConfigText;
 use crate::process::running;
 
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum ReceiverCommand {
-    Add(add::Args),
-    /// Removes a receiver from the configuration
-    Remove {
-        #[command(flatten)]
-        config_file: ConfigArg,
-        /// The receiver's name
-        name: String,
-    },
-    /// Tests a receiver of the configuration on standard input, for `add`
-    #[command(hide = true)]
-    Probe {
-        name: String,
-    },
-}
-
-pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
-    match command {
-        ReceiverCommand::Add(args) => add::run(args),
-        ReceiverCommand::Remove { config_file, name } => remove_receiver(config_file, name),
-        ReceiverCommand::Probe { name } => add::run_test_child(name),
-    }
-}
-
-fn remove_receiver(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
+pub(super) fn remove(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
     let file = ConfigText::open(config_file.config.as_deref())?;
     let mut routes = String::new();
     let file = file.change(|file| {

@@ -31,7 +31,7 @@ pub(super) enum NoAccount {
     #[error(
         "Quorate has no user {0}. Ask an administrator to run `{command}`, \
          or the same with the role operator.",
-        command = shell!("quorate-collector operator add").exact_arg(.0.as_str()).words("--role viewer")
+        command = shell!("quorate-collector add operator").exact_arg(.0.as_str()).words("--role viewer")
     )]
     Unknown(IdentityName),
     #[error(transparent)]

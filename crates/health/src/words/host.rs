@@ -209,10 +209,10 @@ fn dispute_remedy(dissenter: Option<&NodeName>) -> String {
     match dissenter {
         Some(node) => format!(
             "If this lasts, check the agent and the clock of {node}. If it is broken or its key was stolen, run `{}`.",
-            shell!("quorate-collector node revoke {}", node)
+            shell!("quorate-collector remove node {}", node)
         ),
         None => "If this lasts, compare `quorate-agent snapshot` on these nodes with their real state. If one is broken \
-                 or its key was stolen, run `quorate-collector node revoke NAME`."
+                 or its key was stolen, run `quorate-collector remove node NAME`."
             .to_owned(),
     }
 }

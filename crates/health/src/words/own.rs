@@ -14,7 +14,7 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
     let node = at.node().map_or("", |node| node.as_str());
     match kind {
         OwnFault::KeyCopied => Words::failed(format!("the key of {node} was copied or stolen"), "two agents with its certificate keep disconnecting each other")
-            .look(format!("On the collector, run `{}`, then `quorate install`.", shell!("quorate-collector node revoke {}", node))),
+            .look(format!("On the collector, run `{}`, then `quorate install`.", shell!("quorate-collector remove node {}", node))),
         OwnFault::Agent(record) => agent(node, record),
         OwnFault::Departed => Words::new(format!("{at} still reports, but its node has left the nodelist"))
             .look(format!("If {node} was removed, stop its agent. If not, put it back into /etc/pve/corosync.conf.")),
@@ -78,7 +78,7 @@ fn agent(node: &str, record: &AgentRecord) -> Words {
     }
     if let Some(name) = &record.other_cluster_name {
         troubles.push((format!("it calls its cluster {name:?}"), format!(
-            "If the cluster was renamed, run `quorate-collector node rename-cluster`. If not, check the agent on {node}."
+            "If the cluster was renamed, run `quorate-collector rename-cluster`. If not, check the agent on {node}."
         )));
     }
 

@@ -27,7 +27,7 @@ use super::tally::print;
 const TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The file that `quorate-collector operator add` writes.
+/// The file that `quorate-collector add operator` writes.
 #[derive(Debug, Deserialize)]
 struct OperatorFile {
     addresses: Vec<String>,

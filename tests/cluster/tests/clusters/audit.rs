@@ -14,11 +14,11 @@ fn commands_are_audited_in_the_journal() {
 
     for (command, did) in [
         (
-            ["key", "add", "job"],
+            ["add", "key", "job"],
             "made an API key for quorate://all/viewer/job",
         ),
-        (["key", "revoke", "job"], "revoked the keys of job"),
-        (["node", "revoke", "pve-02"], "revoked the node pve-02"),
+        (["remove", "key", "job"], "revoked the keys of job"),
+        (["remove", "node", "pve-02"], "revoked the node pve-02"),
     ] {
         cluster.collector.command(rack, &command).unwrap();
 

@@ -49,7 +49,7 @@ fn lose_and_restore(cluster: &mut TestCluster) {
         .unwrap();
     expect![[r#"
         Restored /var/lib/quorate/collector from /var/lib/quorate/backup.tar. Make sure that the original collector is stopped, then run `systemctl start quorate-collector`.
-        All that happened since the backup is lost. Keys that were revoked since then work again: look at `quorate-collector node list` and `operator list`, and revoke them once more. Later maintenances and mutes are forgotten: ask whether anybody is working on a node.
+        All that happened since the backup is lost. Keys that were revoked since then work again: look at `quorate-collector list`, and remove them once more. Later maintenances and mutes are forgotten: ask whether anybody is working on a node.
         Nodes with a newer certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there."#]].assert_eq(output.trim_end());
     cluster.collector.run(&cluster.rack).unwrap();
     cluster.wait_for_agents().unwrap();

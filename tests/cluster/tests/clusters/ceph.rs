@@ -195,7 +195,7 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     pve_01_cannot_lift_the_refusal(&cluster);
     pve_01_alone_refuses(&cluster);
 
-    let revoke = ["node", "revoke", "pve-01"];
+    let revoke = ["remove", "node", "pve-01"];
     cluster.collector.command(&cluster.rack, &revoke).unwrap();
 
     // Its refusal is gone, but nobody can check the node now, and its vote is needed.

@@ -150,7 +150,7 @@ fn install_upgrades_the_collector_and_then_the_nodes() {
     let site = Site::new();
     let outside = site.rack.address(MONITOR, 0).unwrap();
     site.run("pve-01", &install(&outside, "--yes"), 0);
-    let tokens = text(&site.run(MONITOR, "quorate-collector token list", 0));
+    let tokens = text(&site.run(MONITOR, "quorate-collector list token", 0));
     assert!(!tokens.contains("good"), "{tokens}");
 
     let begin = "quorate maintenance begin pve-03 --override pve-03 --reason earlier";
@@ -198,7 +198,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
     );
     site.run(
         MONITOR,
-        "quorate-collector operator add anna --out anna.json",
+        "quorate-collector add operator anna --out anna.json",
         0,
     );
 
@@ -210,7 +210,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
         0,
     );
     assert!(!site.has("pve-02", "/var/lib/quorate/agent"));
-    site.run(MONITOR, "quorate-collector node revoke pve-03", 0);
+    site.run(MONITOR, "quorate-collector remove node pve-03", 0);
     let output = site.run("pve-01", &command, 0);
     site.check_works(MONITOR, &output);
     assert!(text(&output).contains("REVOKED"));
@@ -246,5 +246,5 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
     site.run(MONITOR, "quorate status --identity anna.json", 3);
     site.run(MONITOR, "quorate maintenance | grep earlier", 0);
     assert!(has_event());
-    site.run(MONITOR, "! quorate-collector token list | grep good", 0);
+    site.run(MONITOR, "! quorate-collector list token | grep good", 0);
 }

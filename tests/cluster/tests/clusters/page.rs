@@ -109,7 +109,7 @@ fn open_web_page_updates_without_a_reload() {
     // A revoked user loses access.
     let revoked = cluster
         .collector
-        .command(&cluster.rack, &["operator", "revoke", "anna"]);
+        .command(&cluster.rack, &["remove", "operator", "anna"]);
     revoked.unwrap();
     wait_for(&browser, "the stream to end", &format!("!({IS_LIVE})"));
     browser.go_to(&format!("{PAGE}/")).unwrap();

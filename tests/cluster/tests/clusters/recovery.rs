@@ -93,7 +93,7 @@ fn damaged_log_undoes_no_revocation_and_is_reported() {
     collector.end().unwrap();
     collector.run(rack).unwrap();
     collector
-        .command(rack, &["node", "revoke", "pve-02"])
+        .command(rack, &["remove", "node", "pve-02"])
         .unwrap();
 
     collector.kill().unwrap();
@@ -104,7 +104,7 @@ fn damaged_log_undoes_no_revocation_and_is_reported() {
     .unwrap();
     collector.run(rack).unwrap();
 
-    let nodes = collector.command(rack, &["node", "list"]).unwrap();
+    let nodes = collector.command(rack, &["list", "node"]).unwrap();
     assert!(nodes.contains("revoked"), "{nodes}");
     let alert = wait_until("the alert", 2 * TIMEOUT, || {
         let mut alerts = hook.deliveries().into_iter();
@@ -122,8 +122,8 @@ fn ledger_is_reset_beside_a_running_collector() {
     wait_until_stored(&cluster, "before the loss");
     // This saves the node in the cache, which the collector may not have done yet on a slow machine.
     let add = [
-        "operator",
         "add",
+        "operator",
         "anna",
         "--out",
         "/var/lib/quorate/anna.json",

@@ -112,10 +112,10 @@ impl Quorate {
         collector.run(&format!(
             "mkdir -p /var/lib/quorate
              quorate-collector init --address {address}
-             quorate-collector operator add anna --out {OPERATOR}"
+             quorate-collector add operator anna --out {OPERATOR}"
         ))?;
         let token: Value =
-            serde_json::from_str(&collector.output("quorate-collector token create --json")?)?;
+            serde_json::from_str(&collector.output("quorate-collector add token --json")?)?;
         let token = token
             .get("token")
             .and_then(Value::as_str)

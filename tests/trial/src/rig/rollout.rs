@@ -172,7 +172,7 @@ impl RolloutTrial {
     /// Starts two operators together. One who is turned away tries again until all nodes have
     /// rebooted. Returns the highest exit code apart from that, or 69 if there is none.
     fn race(&mut self) -> Result<i32> {
-        let add = format!("quorate-collector operator add ben --out {SECOND_OPERATOR}");
+        let add = format!("quorate-collector add operator ben --out {SECOND_OPERATOR}");
         self.rig.host("collector")?.run(&add)?;
         let mut running = Vec::new();
         for identity in [OPERATOR, SECOND_OPERATOR] {

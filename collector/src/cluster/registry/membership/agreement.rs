@@ -61,7 +61,7 @@ impl fmt::Display for MinorityNodelist {
                 f,
                 ". If {node} has left, run `{}`; if not, check \
                  /etc/pve/corosync.conf and the agent there",
-                shell!("quorate-collector node revoke {}", node)
+                shell!("quorate-collector remove node {}", node)
             ),
             None => write!(f, ". Check the agents of the other nodes"),
         }

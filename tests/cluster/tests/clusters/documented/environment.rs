@@ -370,7 +370,7 @@ impl Environment {
             .parent()
             .context("it lies in a folder")?;
         let add = format!(
-            "mkdir -p {} && quorate-collector operator add {name} --out {IDENTITY}",
+            "mkdir -p {} && quorate-collector add operator {name} --out {IDENTITY}",
             dir.display()
         );
         let output = self.shell(COLLECTOR, &add)?;

@@ -116,7 +116,7 @@ fn full_disk_loses_no_acknowledged_event() {
     disk.fill(&harness.rack).unwrap();
     check_storage_failure_is_reported(&harness);
     let stored = check_acknowledged_is_stored(&harness, &fleet);
-    let revoke = ["node", "revoke", SILENT];
+    let revoke = ["remove", "node", SILENT];
     harness.collector.command(&harness.rack, &revoke).unwrap();
     disk.make_room(&harness.rack).unwrap();
     harness.wait_for_ledger_error("", false);
@@ -203,7 +203,7 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     // Revoking also saves the cache, which the collector may not have done yet on a slow machine.
     harness
         .collector
-        .command(&harness.rack, &["node", "revoke", SILENT])
+        .command(&harness.rack, &["remove", "node", SILENT])
         .unwrap();
     harness.collector.kill().unwrap();
     let ledger = harness
@@ -231,7 +231,7 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     // Following the advice fixes the problem.
     let reset = harness.collector.command(&harness.rack, &["reset-ledger"]);
     reset.unwrap();
-    let nodes = harness.collector.command(&harness.rack, &["node", "list"]);
+    let nodes = harness.collector.command(&harness.rack, &["list", "node"]);
     assert!(nodes.unwrap().contains("revoked"));
     harness.wait_for_ledger_error("", false);
     wait_until("the agents to send events again", TIMEOUT, || {

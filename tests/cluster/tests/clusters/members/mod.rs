@@ -142,7 +142,7 @@ fn restored_dump_undoes_no_revocation_and_is_reported() {
     for table in tables {
         site.sql(&format!("CREATE TABLE dump_{table} AS TABLE {table}"));
     }
-    let revoke = ["node", "revoke", "pve-03"];
+    let revoke = ["remove", "node", "pve-03"];
     site.member(0).command(&site.cluster.rack, &revoke).unwrap();
 
     let restore = |table| format!("DELETE FROM {table}; INSERT INTO {table} TABLE dump_{table};");
@@ -206,7 +206,7 @@ fn members_share_identities() {
             .contains("before the move")
     );
 
-    second.command(rack, &["node", "revoke", "pve-03"]).unwrap();
+    second.command(rack, &["remove", "node", "pve-03"]).unwrap();
     // The number of agents also falls for a moment when one of them reconnects.
     let log = &first.program().unwrap().stderr;
     log.expect("the revocation", TIMEOUT, |line| {
@@ -218,14 +218,14 @@ fn members_share_identities() {
     for member in [first, second] {
         assert!(
             member
-                .command(rack, &["node", "list"])
+                .command(rack, &["list", "node"])
                 .unwrap()
                 .contains("revoked")
         );
     }
 
     second
-        .command(rack, &["member", "remove", first.station()])
+        .command(rack, &["remove", "member", first.station()])
         .unwrap();
     wait("the second to decide", || site.owner() == 1);
     postgres_guide::check(&mut site);
@@ -237,10 +237,10 @@ fn member_keeps_revocations_without_cache_or_database() {
     let mut site = MemberSite::build(2);
     site.kill(1);
     let (rack, first, behind) = (&site.cluster.rack, site.member(0), site.member(1));
-    first.command(rack, &["node", "revoke", "pve-03"]).unwrap();
+    first.command(rack, &["remove", "node", "pve-03"]).unwrap();
     let knows_it = || {
         behind
-            .command(rack, &["node", "list"])
+            .command(rack, &["list", "node"])
             .unwrap()
             .contains("revoked")
     };
@@ -297,10 +297,10 @@ fn members_are_set_up_again_after_a_new_ca() {
     // A member that was forgotten stops. Its keys, which a thief has too, no longer work.
     stale.wait_for_exit().unwrap();
     first
-        .command(rack, &["member", "remove", stale.station()])
+        .command(rack, &["remove", "member", stale.station()])
         .unwrap();
-    let refused = stale.command(rack, &["token", "create"]).unwrap_err();
-    assert!(refused.to_string().contains("member add"), "{refused}");
+    let refused = stale.command(rack, &["add", "token"]).unwrap_err();
+    assert!(refused.to_string().contains("add member"), "{refused}");
 
     first.run(rack).unwrap();
     let new = first.add_member(rack, "member-c", "").unwrap();

@@ -121,7 +121,7 @@ impl Visitor {
 
     pub(super) fn log_in(site: &MemberSite) -> Self {
         assert_eq!(Self::status(site, &["-d", "", &Self::link(site)]), "303");
-        let words = ["key", "add", "script"];
+        let words = ["add", "key", "script"];
         let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
         let bearer = format!("Authorization: Bearer {}", between(&key, "Bearer ", '\''));
         // A member knows only the sessions and keys that it fetched before the
@@ -146,7 +146,7 @@ impl Visitor {
         assert!(!ask(&site.cluster, &["login"]).status.success());
         assert_eq!(Self::status(site, &["-d", "", &self.unused_link]), "503");
         assert_eq!(Self::status(site, &["-d", "", &logout]), "503");
-        for words in [&["node", "revoke", "pve-03"][..], &["token", "create"]] {
+        for words in [&["remove", "node", "pve-03"][..], &["add", "token"]] {
             let refused = site.member(0).command(&site.cluster.rack, words);
             let error = refused.unwrap_err().to_string();
             assert!(error.contains("PostgreSQL"), "{error}");
@@ -230,7 +230,7 @@ fn page_and_keys_survive_failover_behind_nginx() {
             .command(&site.cluster.rack, words)
             .unwrap()
     };
-    let api_key = command(&site, 2, &["key", "add", "script"]);
+    let api_key = command(&site, 2, &["add", "key", "script"]);
     let bearer = format!(
         "Authorization: Bearer {}",
         between(&api_key, "Bearer ", '\'')
@@ -257,10 +257,10 @@ fn page_and_keys_survive_failover_behind_nginx() {
 
     check_keys(&site);
     assert_everywhere(&site, &[&format!("{PAGE}/")], "200", "pve-02");
-    assert!(command(&site, living, &["member", "list"]).contains("DOWN"));
+    assert!(command(&site, living, &["list", "member"]).contains("DOWN"));
 
     assert_eq!(curl(&site, &["-d", "", &format!("{PAGE}/logout")]).0, "303");
-    command(&site, living, &["key", "revoke", "script"]);
+    command(&site, living, &["remove", "key", "script"]);
     wait("the key to end on all members", || {
         (0..3).all(|_| curl(&site, &api).0 == "401")
     });

@@ -64,9 +64,9 @@ pub(super) fn check(site: &mut MemberSite) {
     member.run(rack).unwrap();
     // A member listens before it has its locks.
     wait("the member to be up with its cluster", || {
-        let listed = member.command(rack, &["member", "list"]).unwrap();
+        let listed = member.command(rack, &["list", "member"]).unwrap();
         let row = Vec::from_iter(listed.lines().nth(1).unwrap().split_whitespace());
-        row[..3] == [member.station(), "up", "1"]
+        row[1..5] == [member.station(), "up", "all", "1"]
     });
 }
 

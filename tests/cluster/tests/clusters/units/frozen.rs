@@ -69,7 +69,7 @@ fn collector_on_frozen_disk_becomes_unready_but_keeps_running() {
 
     disk.stands_still();
     // Creating a token writes to the file that the running collector reads.
-    let mut writes = collector(dir.path(), &state, &["token", "create"]);
+    let mut writes = collector(dir.path(), &state, &["add", "token"]);
     let writes = std::thread::spawn(move || writes.output().unwrap());
     systemd.expect_pings(WATCHDOG * 3);
     disk.goes_on();

@@ -227,10 +227,10 @@ fn disagreement_is_reported_and_changes_nothing() {
         too_few(node_report(4, &LEFT), node_report(5, &LEFT)),
     ];
     expect![[r#"
-        the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there
-        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there
+        the nodelist of pve-01 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector remove node pve-03`; if not, check /etc/pve/corosync.conf and the agent there
+        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector remove node pve-03`; if not, check /etc/pve/corosync.conf and the agent there
         the nodelist of pve-01 has pve-04, too: only 1 of 3 enrolled nodes report this list, 2 needed. Check the agents of the other nodes
-        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector node revoke pve-03`; if not, check /etc/pve/corosync.conf and the agent there"#]].assert_eq(&cases.map(|case| case.to_string()).join("\n"));
+        the nodelist of pve-02 has no pve-03: only 1 of 3 enrolled nodes report this list, 2 needed. If pve-03 has left, run `quorate-collector remove node pve-03`; if not, check /etc/pve/corosync.conf and the agent there"#]].assert_eq(&cases.map(|case| case.to_string()).join("\n"));
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn one_lying_node_among_silent_nodes_cannot_change_the_nodelist() {
         assert_eq!(counted.agreed, None);
         let message = counted.too_few.as_ref().unwrap().to_string();
         assert!(
-            message.contains("quorate-collector node revoke pve-02"),
+            message.contains("quorate-collector remove node pve-02"),
             "{message}"
         );
     }
