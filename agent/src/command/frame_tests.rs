@@ -31,11 +31,14 @@ Frames are sent only when you run `quorate network test`. To see the addresses, 
 /// Allows test frames on each port and VLAN, standby ports included; off by default
 ///
 /// They find a VLAN that is missing on a switch port, and dropped jumbo frames, before a failover
-/// does. Enable them on every node, and then run `quorate network test`.
+/// does. Enable them on every node, and then run `quorate network test`. Without a command, shows if
+/// they are on.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    what: FrameAction,
+    what: Option<FrameAction>,
+    #[command(flatten)]
+    place: PathArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -45,33 +48,18 @@ enum FrameAction {
         /// Test this port although its loss would cost quorum, a storage or a network
         #[arg(long = "port", value_name = "NAME", value_delimiter = ',')]
         ports: Vec<String>,
-        #[command(flatten)]
-        place: PathArgs,
     },
     /// Turns frame tests off, and restarts the agent
-    Disable {
-        #[command(flatten)]
-        place: PathArgs,
-    },
-    /// Shows if frame tests are on, and if they have stopped
-    Status {
-        #[command(flatten)]
-        place: PathArgs,
-    },
+    Disable,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    print_result(match &args.what {
-        FrameAction::Enable { ports, place } => place
-            .open("frame-tests enable")
-            .and_then(|place| enable(&place, ports)),
-        FrameAction::Disable { place } => place
-            .open("frame-tests disable")
-            .and_then(|paths| disable(&paths)),
-        FrameAction::Status { place } => place
-            .open("frame-tests status")
-            .map(|paths| status_lines(&paths)),
-    })
+    let place = args.place.open("frame-tests");
+    print_result(place.and_then(|place| match &args.what {
+        None => Ok(status_lines(&place)),
+        Some(FrameAction::Enable { ports }) => enable(&place, ports),
+        Some(FrameAction::Disable) => disable(&place),
+    }))
 }
 
 /// Grants the agent `CAP_NET_RAW`, saves the setting with a new key, and restarts the agent.

@@ -15,10 +15,10 @@ const CONFIG: &str = "etc/quorate/agent.toml";
 #[derive(Debug, clap::Args)]
 pub(crate) struct PathArgs {
     /// Read the configuration FILE instead of /etc/quorate/agent.toml
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", global = true)]
     config: Option<PathBuf>,
     /// Work on the files below DIR as if it were /
-    #[arg(long, value_name = "DIR", hide = true)]
+    #[arg(long, value_name = "DIR", hide = true, global = true)]
     root: Option<PathBuf>,
 }
 
