@@ -483,9 +483,9 @@ fn identity_is_read_from_home_directory() {
             Look at the cable.
           Details: `quorate status problem:7`. To mute: `quorate mute 7 --for 2h`.
 
-          NODE      COROSYNC  GUESTS  24 H    REBOOT
-          + pve-01            0       ______  UNKNOWN
-          ? pve-02  no data           ______  UNKNOWN
+          NODE      COROSYNC  GUESTS  REBOOT
+          + pve-01            0       UNKNOWN
+          ? pve-02  no data           UNKNOWN
           (+ working, ? unknown)
     "#]]
     .assert_eq(&shown);
@@ -664,16 +664,17 @@ fn check_answer(words: &[&str], expected: &Expect) {
 }
 
 #[test]
-fn problems_command_lists_root_causes_and_counts_their_effects() {
+fn why_shows_a_problem_in_full() {
     check_answer(
-        &["why", "--problems"],
+        &["why", "#7"],
         &expect![[r#"
-            pve: 1 open problem
-              #7 critical: what is wrong in 7
-                Look at the cable.
-                since 1970-01-01 00:00:00 UTC
-                background: `quorate explain bond-degraded`
-                with 1 more detail: see quorate status problem:7
+            #7 critical: what is wrong in 7
+              Look at the cable.
+              since 1970-01-01 00:00:00 UTC
+              background: `quorate explain bond-degraded`
+
+            Also
+              1970-01-01 00:00:00 UTC  warning: what follows from it
         "#]],
     );
 }
@@ -707,6 +708,10 @@ fn problem_is_looked_up_by_number() {
 
     assert!(text(&asked(&["pve-01"]).stdout).ends_with(&shown));
     assert!(!text(&asked(&["pve-02"]).stdout).contains("#7"));
+
+    let words = ["why", "--json", "--identity", file.to_str().unwrap()];
+    let answer: Value = serde_json::from_slice(&run(dir.path(), &words).stdout).unwrap();
+    assert_eq!(answer["problems"][0]["number"], 7);
 }
 
 #[test]

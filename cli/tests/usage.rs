@@ -62,7 +62,7 @@ fn usage_error_exits_64() {
         "what-if pve-03 --all",
         "what-if --unknown-switches",
         "why -f",
-        "why --events --problems",
+        "why --events --verbose",
         "mute 7",
         "mute --for 2h",
         "mute --end",

@@ -47,7 +47,7 @@ pub(crate) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
             "q" | "quit" | "exit" => return Ok(()),
             "c" => screen.show(scene, &["check", "pve-03"])?,
             "n" => screen.show(scene, &["network"])?,
-            "i" => screen.show(scene, &["why", "--problems"])?,
+            "w" => screen.show(scene, &["why"])?,
             "st" => screen.show(scene, &["status"])?,
             "b" => screen.invite(scene)?,
             "sh" => shell(scene)?,
@@ -68,8 +68,7 @@ fn choices(toggles: &[Toggle]) -> String {
     };
     let mut lines: Vec<String> = toggles.iter().map(words).collect();
     lines.push(
-        "c check pve-03   n network   i problems   st status   b browser   sh shell   q quit"
-            .to_owned(),
+        "c check pve-03   n network   w why   st status   b browser   sh shell   q quit".to_owned(),
     );
     lines.join("\n  ")
 }

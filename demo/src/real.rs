@@ -126,7 +126,7 @@ pub(crate) fn play(screen: &Screen) -> Result<()> {
     let took = alert.arrived.duration_since(before);
     println!("\n  {} ms later:", took.as_millis());
     screen.chat(&alert.body);
-    screen.show(&scene, &["why", "--problems"])?;
+    screen.show(&scene, &["status"])?;
     screen.narrate("All of corosync hangs on sw-0 now, and everybody who asks is told:");
     wait_until("corosync to notice", TIMEOUT, || {
         let answer = scene.ask(&["check", "sw-0"])?.output()?;

@@ -10,8 +10,7 @@ use facts::text::error_chain;
 use proto::v1;
 use serde::Deserialize;
 
-use super::login;
-use super::why::problems;
+use super::{login, status};
 use crate::client::Client;
 use crate::render::terminal;
 use crate::setup::{
@@ -114,7 +113,7 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
         "installed"
     };
     print_line(&format!("\nQuorate is {done}. It sees this:\n"));
-    print_ignoring_errors(&problems::render(&status));
+    print_ignoring_errors(&status::render(&status, None));
     if plan.is_upgrade() {
         return Ok(ExitCode::SUCCESS);
     }
@@ -151,7 +150,10 @@ fn read_settings(args: &Args) -> Result<CollectorSettings, SetupError> {
 fn wait_for_first_status() -> Result<v1::GetStatusResponse, SetupError> {
     std::thread::sleep(SETTLE);
 
-    let status = Client::through_agent().status(None, false);
+    let status = Client::through_agent().get_status(&v1::GetStatusRequest {
+        with_overview: true,
+        ..v1::GetStatusRequest::default()
+    });
     status.map_err(|error| SetupError::Silent {
         why: error_chain(&error),
     })

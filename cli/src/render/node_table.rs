@@ -9,27 +9,19 @@ use views::layout::node_table::{self, ColumnKind, NodeTable};
 use crate::render::grid::{self, Cell, GridColumn, INDENT};
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 
-/// The hours that one character of the history stands for.
-const HOURS_PER_MARK: usize = 4;
-
 /// How much of the table is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Detail {
     All,
-    NoHistory,
-    /// Also leaves out the figures of what works, such as latency and speed.
+    /// Leaves out the figures of what works, such as latency and speed.
     NoFigures,
 }
 
-/// Formats the node table with its legend. It drops the history, and then the figures, if it is
-/// wider than `width`.
+/// Formats the node table with its legend. It drops the figures if it is wider than `width`.
 pub(crate) fn render_table(table: &NodeTable, width: usize) -> String {
-    let mut shown = Vec::new();
-    for detail in [Detail::All, Detail::NoHistory, Detail::NoFigures] {
-        shown = grid_columns(table, detail);
-        if grid::fits_unwrapped(&shown, width) {
-            break;
-        }
+    let mut shown = grid_columns(table, Detail::All);
+    if !grid::fits_unwrapped(&shown, width) {
+        shown = grid_columns(table, Detail::NoFigures);
     }
 
     let mut legend = Vec::new();
@@ -47,8 +39,6 @@ fn grid_columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
 
     for (index, column) in table.columns.iter().enumerate() {
         let head = match column.kind {
-            ColumnKind::Day if detail != Detail::All => continue,
-            ColumnKind::Day => "24 H".to_owned(),
             ColumnKind::Storage => "STORAGE".to_owned(),
             ColumnKind::Reboot => "REBOOT".to_owned(),
             // These are the names of switches and bonds.
@@ -87,16 +77,12 @@ fn grid_cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Ce
             }
             cell.push(&text, symbol_style(summary.symbol));
         }
-        ColumnKind::Day => {
-            for hours in content.parts.chunks(HOURS_PER_MARK) {
-                let worst = hours.iter().filter_map(|hour| hour.symbol).max();
-                cell.push(worst.map_or("_", symbol_mark), symbol_style(worst));
-            }
-        }
         ColumnKind::Storage | ColumnKind::Vlans => return cell_with_mark(&summary),
         ColumnKind::Guests => cell.push(&text, symbol_style(summary.symbol)),
         // Colour means health, so a verdict has none.
         ColumnKind::Reboot => cell.push(&text, PLAIN),
+        // Only the page has this column. In the terminal, the past belongs to `why`.
+        ColumnKind::Day => {}
     }
     cell
 }

@@ -53,7 +53,7 @@ fn times_around(keeper: &Keeper, around: Option<Around>) -> Result<RangeInclusiv
             let view = keeper.view();
             let Some(problem) = view.problems.problem(number) else {
                 return Err(Status::not_found(format!(
-                    "there is no recent problem #{number}; `quorate why --problems` lists them"
+                    "there is no recent problem #{number}; `quorate status` and `quorate why` list them"
                 )));
             };
 

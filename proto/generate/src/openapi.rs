@@ -47,7 +47,7 @@ const ENDPOINTS: &[ApiEndpoint] = &[
     ),
     endpoint(
         "problems",
-        "As `quorate why --problems --json`",
+        "The status, with the past problems too",
         &[],
         "GetStatusResponse",
     ),

@@ -1,6 +1,7 @@
 //! `quorate status`: the problems and the node table of a cluster, or the health of one target.
 
 mod names;
+pub(super) mod problem;
 mod store;
 mod table;
 mod thing;
@@ -19,9 +20,10 @@ use crate::{direct, exit};
 
 /// Show the cluster or one thing; `quorate` alone does the same
 ///
-/// Shows the problems, and a table with the health of each node: its ports under their switches, corosync links,
+/// Shows the open problems, and a table with the health of each node: its ports under their switches, corosync links,
 /// storage, guest networks and guests. The column REBOOT is a preview: run `quorate check` before you reboot.
 /// Missing or old data shows as unknown. The exit code says only if the collector answered.
+/// `quorate why` has the past problems.
 ///
 /// If no collector answers, root on a node gets the faults that this node finds in itself.
 #[derive(Debug, clap::Args)]
@@ -93,8 +95,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let answer = client.get_status(&v1::GetStatusRequest {
         cluster: args.cluster.clone().unwrap_or_default(),
-        // The table shows the last 24 hours.
-        with_closed_problems: !args.output.json,
+        with_closed_problems: false,
         with_overview: true,
     })?;
     if args.output.json {
@@ -105,11 +106,19 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
         [only] => Some(client.preview_verdicts(&only.id, VERDICTS_WITHIN)),
         _ => None,
     };
+    Ok(render(&answer, reboots))
+}
+
+/// Formats the status. The table has the column REBOOT only with `reboots`.
+pub(super) fn render(
+    answer: &v1::GetStatusResponse,
+    reboots: Option<v1::PreviewResponse>,
+) -> String {
     let text = table::StatusText {
-        answer: &answer,
+        answer,
         reboots,
         now: Timestamp::now(),
         width: terminal::table_width(),
     };
-    Ok(text.render())
+    text.render()
 }

@@ -129,7 +129,6 @@ impl StatusText<'_> {
             return String::new();
         }
 
-        table.add_day_column(&status.problems, self.now);
         if let Some(reboots) = &self.reboots {
             table.add_reboot_column(|node| reboot_preview(reboots, node));
         }

@@ -5,11 +5,11 @@ use serde::Serialize;
 use views::layout::causes::is_weak_point;
 use views::layout::details::Details;
 
+use super::problem::render_problem;
 use super::{Args, table};
 use crate::client::{Client, ClientError};
-use crate::command::why::problems;
 use crate::render::table::render_table;
-use crate::render::terminal::HEAD;
+use crate::render::terminal::{DOUBTFUL, HEAD};
 use crate::render::{answer, terminal};
 use crate::render::{node_table, severity};
 
@@ -29,8 +29,7 @@ pub(super) fn fetch_and_render(
 ) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = client.resolve(cluster, name, &[])?;
-    let with_closed = target.kind() == ThingKind::Problem;
-    let status = problems::fetch_status_for(&client, cluster, Some(&target), with_closed)?;
+    let status = fetch_status(&client, cluster, &target)?;
 
     if args.output.json {
         return Ok(answer::to_line(&TargetStatus { target, status }));
@@ -41,6 +40,34 @@ pub(super) fn fetch_and_render(
         text += &render_target(&target, cluster, terminal::width());
     }
     Ok(text)
+}
+
+/// Fetches the status with only the problems that concern `target`.
+fn fetch_status(
+    client: &Client,
+    cluster: &str,
+    target: &v1::Thing,
+) -> Result<v1::GetStatusResponse, ClientError> {
+    // The number in an alert must still work when its problem is over.
+    let is_problem = target.kind() == ThingKind::Problem;
+    let mut status = client.complete_status(&v1::GetStatusRequest {
+        cluster: cluster.to_owned(),
+        with_closed_problems: is_problem,
+        with_overview: !is_problem,
+    })?;
+
+    for cluster in &mut status.clusters {
+        // A problem can have become part of another one since the lookup.
+        let found = target
+            .problems
+            .iter()
+            .filter_map(|number| cluster.problem(*number));
+        let numbers = Vec::from_iter(found.map(|problem| problem.number));
+        cluster
+            .problems
+            .retain(|problem| numbers.contains(&problem.number));
+    }
+    Ok(status)
 }
 
 fn target_details<'a>(target: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
@@ -82,11 +109,15 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
             let line = format!("#{} advice: {}", problem.number, problem.headline);
             advice += &terminal::styled(terminal::PLAIN, &line, 4, width);
         } else {
-            paragraphs.push(problems::render_problem(cluster, problem, width));
+            paragraphs.push(render_problem(problem, width));
         }
     }
 
     let mut text = paragraphs.join("\n");
+    if cluster.unsaved_problem_updates > 0 {
+        let line = "  newer changes are not shown: the collector has not saved them yet";
+        text += &terminal::styled(DOUBTFUL, line, 4, width);
+    }
     for list in details.iter().flat_map(|details| &details.lists) {
         if !list.rows.is_empty() {
             text += &render_table(list, Some(terminal::table_width()));

@@ -10,6 +10,7 @@ use facts::journal::past::Past;
 use facts::name::NodeName;
 use facts::report::Fact;
 use facts::shell;
+use facts::text::counted;
 use jiff::Timestamp;
 use judge::report::why::{Line, Question};
 use proto::fact::ReadFact;
@@ -20,7 +21,7 @@ use views::layout::causes::is_weak_point;
 use super::Args;
 use crate::client::{Client, ClientError, HistoryUpdate};
 
-/// The limit of listed problems. The rest are only counted.
+/// The limit of listed problems, without `-v`. The rest are only counted.
 const MAX_PROBLEMS: usize = 6;
 /// The same for outages that the collector learnt of afterwards.
 const MAX_UNSEEN: usize = 8;
@@ -32,6 +33,8 @@ pub(super) struct Records {
     pub(super) past: Past,
     /// What the name on the command line means.
     pub(super) target: Option<v1::Thing>,
+    /// The problems that concern the target, and were open in the period.
+    pub(super) problems: Vec<v1::Problem>,
     /// Problems, and outages that the collector learnt of afterwards.
     pub(super) lines: Vec<(Timestamp, String)>,
     pub(super) notes: Vec<Line>,
@@ -41,7 +44,10 @@ pub(super) struct Records {
 pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records, ClientError> {
     let client = Client::new(&args.client_args)?;
     let cluster = &args.cluster.name;
-    let target = super::resolve_target(&client, args)?;
+    let target = args.target.as_ref();
+    let target = target
+        .map(|name| client.resolve(cluster, name, &[]))
+        .transpose()?;
     let status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.clone(),
         with_closed_problems: true,
@@ -69,7 +75,14 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
         changes.retain(|change| is_node && target.id == change.node.as_str());
     }
     add_late_reported_outages(&mut records, unseen::outages(&changes, &skews_ms));
-    add_problems(&mut records, &problems, target.as_ref(), question.begins());
+
+    let since_ms = question.begins().as_millisecond();
+    let relevant = problems
+        .iter()
+        .filter(|problem| is_relevant(problem, target.as_ref(), since_ms));
+    records.problems = relevant.cloned().collect();
+    add_problem_lines(&mut records, args.verbose);
+    add_weak_points(&mut records, &problems, since_ms);
     Ok(Records { target, ..records })
 }
 
@@ -163,36 +176,25 @@ fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, Str
     }
 }
 
-/// Adds a line for each of the first `MAX_PROBLEMS` relevant problems, and notes on the rest and
-/// on weak points.
-fn add_problems(
-    records: &mut Records,
-    problems: &[v1::Problem],
-    target: Option<&v1::Thing>,
-    since: Timestamp,
-) {
-    let since_ms = since.as_millisecond();
-    let mut listed = Vec::from_iter(problems);
-    listed.retain(|problem| is_relevant(problem, target, since_ms));
+/// Adds a line for each fault among the problems, oldest first.
+fn add_problem_lines(records: &mut Records, is_verbose: bool) {
+    let mut listed = Vec::from_iter(&records.problems);
+    listed.retain(|problem| problem.severity() != v1::Severity::Info && !is_weak_point(problem));
     listed.sort_by_key(|problem| began_unix_ms(problem));
 
-    for problem in listed.iter().take(MAX_PROBLEMS) {
+    if !is_verbose && listed.len() > MAX_PROBLEMS {
+        let more = counted(listed.len() - MAX_PROBLEMS, "more problem");
+        records.notes.push(Line::new(format!("-v lists {more}.")));
+        listed.truncate(MAX_PROBLEMS);
+    }
+    for problem in listed {
         let at = Timestamp::from_millisecond(began_unix_ms(problem)).unwrap_or_default();
         records.lines.push((at, describe(problem)));
     }
     records.lines.sort();
-
-    let more = listed.len().saturating_sub(MAX_PROBLEMS);
-    if more > 0 {
-        let note = format!("`quorate why --problems` lists {more} more problems.");
-        records.notes.push(Line::new(note));
-    }
-
-    add_weak_points(records, problems, since_ms);
 }
 
-/// Whether the post-mortem lists the problem: it was asked for by number, or it is a fault that
-/// concerns `target` and was open since `since_ms`.
+/// Whether the problem was asked for by number, or concerns `target` and was open since `since_ms`.
 fn is_relevant(problem: &v1::Problem, target: Option<&v1::Thing>, since_ms: i64) -> bool {
     if let Some(target) = target {
         if !target.problems.contains(&problem.number) {
@@ -203,9 +205,9 @@ fn is_relevant(problem: &v1::Problem, target: Option<&v1::Thing>, since_ms: i64)
         }
     }
 
-    problem.severity() != v1::Severity::Info
-        && !is_weak_point(problem)
-        && super::was_open_since(problem, since_ms)
+    problem
+        .closed_unix_ms
+        .is_none_or(|closed| closed >= since_ms)
 }
 
 /// Adds a note for each open weak point, if quorum was lost in the period.
@@ -233,9 +235,9 @@ fn began_unix_ms(problem: &v1::Problem) -> i64 {
     first_ms.min(problem.opened_unix_ms)
 }
 
-/// Sums up a problem: `pve-02 left the cluster (for 3 min). pve-02 was reset.`
+/// Sums up a problem: `#4 pve-02 left the cluster (for 3 min). pve-02 was reset.`
 fn describe(problem: &v1::Problem) -> String {
-    let headline = &problem.headline;
+    let headline = format!("#{} {}", problem.number, problem.headline);
     if problem.closed_unix_ms.is_none() {
         let command = shell!("quorate status problem:{}", problem.number);
         return format!("{headline}. This is not resolved yet: `{command}`");
@@ -272,14 +274,24 @@ mod tests {
             ..v1::Thing::default()
         };
 
-        let mut records = Records::default();
-        add_problems(
-            &mut records,
-            &problems,
-            Some(&target),
-            Timestamp::UNIX_EPOCH,
-        );
-        assert_eq!(records.lines.len(), 1);
-        assert!(records.lines[0].1.starts_with("link 1"));
+        let relevant = problems.map(|problem| is_relevant(&problem, Some(&target), 0));
+        assert_eq!(relevant, [true, false]);
+    }
+
+    #[test]
+    fn verbose_lists_every_problem_with_its_number() {
+        for (is_verbose, lines, notes) in [(false, MAX_PROBLEMS, 1), (true, 9, 0)] {
+            let mut records = Records::default();
+            records.problems.extend((1..=9).map(|number| v1::Problem {
+                number,
+                severity: v1::Severity::Warning.into(),
+                closed_unix_ms: Some(1),
+                ..v1::Problem::default()
+            }));
+
+            add_problem_lines(&mut records, is_verbose);
+            assert_eq!((records.lines.len(), records.notes.len()), (lines, notes));
+            assert!(records.lines[0].1.starts_with("#1 "));
+        }
     }
 }

@@ -3,7 +3,6 @@
 mod collector;
 pub(crate) mod events;
 mod journals;
-pub(crate) mod problems;
 
 use std::io;
 use std::path::PathBuf;
@@ -17,10 +16,12 @@ use jiff::tz::TimeZone;
 use judge::report::why::{Analysis, Line, PostMortem, Question, Section};
 use judge::scene::thing::Kind;
 use proto::v1;
+use serde::Serialize;
 
 use self::collector::Records;
 use self::events::{LineLimit, since};
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
+use crate::client::{ClientArgs, ClientError, ClusterArg, own_node};
+use crate::command::status::problem::render_problem;
 use crate::direct;
 use crate::render::answer;
 use crate::render::answer::OutputArgs;
@@ -42,7 +43,8 @@ Examples:
   quorate why pve-03 --since yesterday
   quorate why --since '2026-11-21 02:00'
   quorate why --html outage.html
-  quorate why sw-a --problems
+  quorate why sw-a
+  quorate why problem:12
   quorate why pve-03 --events -f
 
 Exit codes:
@@ -57,9 +59,6 @@ pub(crate) struct Args {
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00' [default: 24h, or the last outage]
     #[arg(long, value_name = "WHEN", value_parser = since::parse)]
     pub(super) since: Option<Timestamp>,
-    /// List the open and past problems, each with its cause and what to do
-    #[arg(long, conflicts_with_all = ["events", "local", "lines", "follow"])]
-    problems: bool,
     /// List journal lines, changes and updates of problems in the order of arrival. THING must be a node
     #[arg(long)]
     events: bool,
@@ -71,14 +70,14 @@ pub(crate) struct Args {
     pub(super) follow: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
-    /// Also show each outage's timeline, the unusual lines, what had changed, and what was not read
-    #[arg(short, long, conflicts_with_all = ["events", "problems"])]
+    /// Also show all problems, each outage's timeline, the unusual lines, what had changed, and what was not read
+    #[arg(short, long, conflicts_with = "events")]
     verbose: bool,
     /// Read only this node's journal, and ask no collector
     #[arg(long, conflicts_with_all = ["events", "lines", "follow"])]
     local: bool,
     /// Also write a report that needs no other file
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "problems"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "events")]
     html: Option<PathBuf>,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
@@ -112,53 +111,29 @@ enum NoJournal {
     Nodes(#[from] SshError),
 }
 
+#[derive(Serialize)]
+struct Answer {
+    #[serde(flatten)]
+    report: PostMortem,
+    /// The collector's problems of the period, in full.
+    problems: Vec<v1::Problem>,
+    #[serde(skip)]
+    is_about_problem: bool,
+}
+
 pub(crate) fn run(args: &Args) -> ExitCode {
     if args.events {
         return events::run(args);
     }
-    if args.problems {
-        return answer::print(list_problems(args), args.output.json);
-    }
 
-    let width = terminal::table_width().min(MAX_WIDTH);
-    let report = build_post_mortem(args);
-    let text = report.map(|report| {
+    let text = build_post_mortem(args).map(|answer| {
         args.output
-            .format(&report, || render_post_mortem(&report, args.verbose, width))
+            .format(&answer, || render(&answer, args.verbose))
     });
     answer::print(text, args.output.json)
 }
 
-fn resolve_target(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
-    let Some(name) = &args.target else {
-        return Ok(None);
-    };
-    client.resolve(&args.cluster.name, name, &[]).map(Some)
-}
-
-/// Whether the problem was open at any time since `since_ms`.
-fn was_open_since(problem: &v1::Problem, since_ms: i64) -> bool {
-    problem
-        .closed_unix_ms
-        .is_none_or(|closed| closed >= since_ms)
-}
-
-fn list_problems(args: &Args) -> Result<String, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let target = resolve_target(&client, args)?;
-    let mut status =
-        problems::fetch_status_for(&client, &args.cluster.name, target.as_ref(), true)?;
-
-    let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
-    for cluster in &mut status.clusters {
-        cluster
-            .problems
-            .retain(|problem| was_open_since(problem, since_ms));
-    }
-    Ok(args.output.format(&status, || problems::render(&status)))
-}
-
-fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
+fn build_post_mortem(args: &Args) -> Result<Answer, WhyError> {
     let mut question = Question {
         now: Timestamp::now(),
         since: args.since,
@@ -177,7 +152,12 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
         std::fs::write(&path, views::page::why::render(&report))
             .map_err(|source| WhyError::Write { path, source })?;
     }
-    Ok(report)
+    let kind = records.target.as_ref().map(v1::Thing::kind);
+    Ok(Answer {
+        report,
+        problems: records.problems,
+        is_about_problem: kind == Some(v1::ThingKind::Problem),
+    })
 }
 
 /// Reads the collector, the journals or both, and sets the node that is asked about.
@@ -274,6 +254,14 @@ fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
         past.ids.extend(facts::corosync::conf::names_by_id(&conf));
     }
     journals::read(nodes, question.read_since(), past);
+}
+
+fn render(answer: &Answer, is_verbose: bool) -> String {
+    let width = terminal::table_width().min(MAX_WIDTH);
+    match answer.problems.as_slice() {
+        [problem] if answer.is_about_problem => render_problem(problem, Some(width)),
+        _ => render_post_mortem(&answer.report, is_verbose, width),
+    }
 }
 
 fn render_post_mortem(report: &PostMortem, is_verbose: bool, width: usize) -> String {

@@ -182,7 +182,7 @@ impl Story {
         Ok(())
     }
 
-    /// Writes down what `quorate why --problems` gets.
+    /// Writes down the open and past problems.
     fn list_problems(&mut self) {
         let collector = &self.simulation.collector;
         let (view, now) = collector.ask(async |keeper| {

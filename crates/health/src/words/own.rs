@@ -40,7 +40,7 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
                 .look("Upgrade the collector. Until then, what it does not understand counts as unknown.")
         }
         OwnFault::Renewals(reminders) => Words::new("a file for `quorate`, a token or a backup needs renewal")
-            .look(format!("`quorate why --problems` shows {}.", counted(reminders.len(), "reminder"))),
+            .look(format!("`quorate status problem:NUMBER` shows {}.", counted(reminders.len(), "reminder"))),
         OwnFault::Panicked { subjects } => Words::failed("a bug in Quorate can hide problems", format!("it cannot judge {}, and gives no verdicts", listed(subjects)))
         .look("Upgrade Quorate, or report the bug with the file from `quorate export` and the panic in `journalctl -u quorate-collector`."),
     }

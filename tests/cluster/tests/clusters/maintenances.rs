@@ -188,8 +188,8 @@ fn maintenance_is_exclusive_durable_and_explains_downtime() {
 
 /// Returns the problem of the first rule, once it has an effect of the second.
 fn problem_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
-    let listing = json(&ask(cluster, &["why", "--problems", "--json"]));
-    let mut all = listing["clusters"][0]["problems"].as_array()?.iter();
+    let listing = json(&ask(cluster, &["why", "--json"]));
+    let mut all = listing["problems"].as_array()?.iter();
     let problem = all.find(|problem| problem["rule"] == cause)?;
 
     let mut findings = problem["findings"].as_array()?.iter();

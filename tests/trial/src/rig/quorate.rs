@@ -209,7 +209,7 @@ impl Quorate {
     }
 
     pub(crate) fn problems(&self, rig: &Rig) -> Result<Vec<Problem>> {
-        field(&ask(rig, "why --problems")?, "/clusters/0/problems")
+        field(&ask(rig, "why --since 30d")?, "/problems")
     }
 
     /// Runs `quorate check`.

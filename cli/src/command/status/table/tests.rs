@@ -227,9 +227,9 @@ fn problems_are_sorted_by_the_attention_they_need() {
           #2 muted: switch sw-d is down
           Details: `quorate status problem:5`. To mute: `quorate mute 5 --for 2h`.
 
-          NODE      sw-a  sw-b  COROSYNC   STORAGE     VLANS     GUESTS  24 H    REBOOT
-          + pve-01  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       ______  GO
-          + pve-02  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       ____xx  ask
+          NODE      sw-a  sw-b  COROSYNC   STORAGE     VLANS     GUESTS  REBOOT
+          + pve-01  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       GO
+          + pve-02  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       ask
           (+ working)
 
           #1 advice: corosync has one link
@@ -268,9 +268,9 @@ fn missing_data_is_no_all_clear() {
           This collector gives no verdicts while another one also claims the cluster
           Newer changes are not shown: the collector has not saved them yet
 
-          NODE      bond0  Ports  COROSYNC    STORAGE  VLANS  GUESTS  24 H    REBOOT
-          ? pve-01  ??     ??     ?? no data  ? nas    ? 3    4       ______  GO
-          ? pve-02  ??     ??     ?? no data  ? nas    ? 3    4       ______  ask
+          NODE      bond0  Ports  COROSYNC    STORAGE  VLANS  GUESTS  REBOOT
+          ? pve-01  ??     ??     ?? no data  ? nas    ? 3    4       GO
+          ? pve-02  ??     ??     ?? no data  ? nas    ? 3    4       ask
           (? unknown)
     "#]]
     .assert_eq(&show(status));
@@ -285,8 +285,8 @@ fn collector_is_described_without_a_cluster() {
         ..answer(Vec::new())
     };
     expect![[r#"
-        no cluster has joined the collector at 192.0.2.10:7460; `quorate-collector token
-            create` there shows how
+        no cluster has joined the collector at 192.0.2.10:7460; `quorate-collector add
+            token` there shows how
 
         Quorate itself:
           critical: the collector cannot use its store\u{1b}[2J

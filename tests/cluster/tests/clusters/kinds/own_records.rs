@@ -22,7 +22,7 @@ fn wait_for_rule(cluster: &SimulatedCluster, rule: &str) {
     let mut listing = String::new();
     let found = wait_until(rule, TIMEOUT, || {
         std::thread::sleep(Duration::from_secs(1));
-        let mut why = cluster.cli_command(&["why", "--problems", "--json"])?;
+        let mut why = cluster.cli_command(&["why", "--json"])?;
         listing = json(&why.output()?).to_string();
         Ok(listing
             .contains(&format!(r#""rule":"{rule}""#))

@@ -75,7 +75,7 @@ fn check(text: &str, expected: Expect) {
 fn one_problem_is_shown_in_full() {
     let status = cluster();
     check(
-        &render_problem(&status, &status.problems[0], Some(60)),
+        &render_problem(&status.problems[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -110,7 +110,7 @@ fn mute_is_shown() {
     cause.history.clear();
     cause.findings.clear();
     check(
-        &render_problem(&status, &status.problems[0], Some(60)),
+        &render_problem(&status.problems[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -119,27 +119,6 @@ fn mute_is_shown() {
               muted until THEN by ben:
                 new\u{1b}cables
               background: `quorate explain bond-degraded`
-        "#]],
-    );
-}
-
-#[test]
-fn problem_list_shows_each_root_cause_once() {
-    let answered = v1::GetStatusResponse {
-        address: Some(String::new()),
-        clusters: vec![cluster()],
-        ..v1::GetStatusResponse::default()
-    };
-    check(
-        &render_problems(&answered, Some(60)),
-        expect![[r#"
-            : 1 open problem
-              #7 critical: switch sw-a is gone: 2 nodes have no carrier
-                on their ports to it
-                Look at the switch: its power, its management page.
-                since THEN, came back 2 times
-                background: `quorate explain bond-degraded`
-                with 2 more details: see quorate status problem:7
         "#]],
     );
 }

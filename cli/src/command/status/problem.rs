@@ -1,81 +1,22 @@
-//! Formats problems as text: harm, cause and step, and a count of its effects.
+//! Formats a problem in full: harm, cause and step, its evidence and its history.
 
 use std::fmt::Write as _;
 
 use facts::shell;
-use facts::text::counted;
 use proto::v1;
 use views::convert::HasText;
-use views::layout::causes::is_weak_point;
 use views::text::evidence_lines;
 
 use crate::command::mute;
 use crate::render::severity;
-use crate::render::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
-
-pub(super) fn render_problems(answered: &v1::GetStatusResponse, width: Option<usize>) -> String {
-    let mut text = String::new();
-    for (number, cluster) in answered.clusters.iter().enumerate() {
-        if number > 0 {
-            text.push('\n');
-        }
-        render_cluster(cluster, width, &mut text);
-    }
-    if text.is_empty() {
-        text = "no cluster has joined this collector\n".to_owned();
-    }
-    text
-}
-
-fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
-    let open = status
-        .problems
-        .iter()
-        .filter(|problem| problem.closed_unix_ms.is_none() && !is_weak_point(problem));
-    let count = match open.count() {
-        0 => "no open problem".to_owned(),
-        count => counted(count, "open problem"),
-    };
-    let name = terminal::escape(&status.name);
-    let _ = writeln!(text, "{HEAD}{name}{HEAD:#}: {count}");
-    add_unsaved_note(status, width, text);
-
-    // Closed problems keep their order, most recently closed first.
-    let mut shown: Vec<&v1::Problem> = status.problems.iter().collect();
-    shown.sort_by_key(|problem| match problem.closed_unix_ms {
-        None => severity::problem_sort_key(problem),
-        Some(_) => (true, false, std::cmp::Reverse(0), 0),
-    });
-    for problem in shown {
-        text.push_str(&render_list_entry(problem, width));
-    }
-}
-
-/// Formats one problem for the list, where its effects are only counted.
-fn render_list_entry(problem: &v1::Problem, width: Option<usize>) -> String {
-    let mut lines = summary_lines(problem);
-    if !problem.effects().is_empty() {
-        lines.push(format!(
-            "with {}: see {}",
-            counted(problem.effects().len(), "more detail"),
-            shell!("quorate status problem:{}", problem.number)
-        ));
-    }
-
-    render_headline(problem, 2, width) + &terminal::render_below(&lines, width)
-}
+use crate::render::terminal::{self, GOOD, HEAD, PLAIN};
 
 /// Formats one problem in full.
-pub(in crate::command) fn render_problem(
-    status: &v1::ClusterStatus,
-    problem: &v1::Problem,
-    width: Option<usize>,
-) -> String {
-    let mut text = render_headline(problem, 0, width);
+pub(in crate::command) fn render_problem(problem: &v1::Problem, width: Option<usize>) -> String {
+    let mut text = render_headline(problem, width);
     for line in summary_lines(problem) {
         text += &terminal::styled(PLAIN, &format!("  {line}"), 4, width);
     }
-    add_unsaved_note(status, width, &mut text);
 
     let guests = problem.guests.iter().map(ToString::to_string);
     let evidence = [problem.remarks(), &evidence_lines(&problem.evidence)].concat();
@@ -107,14 +48,6 @@ fn add_section(
     }
 }
 
-/// Appends a warning if the collector has problem updates that it has not saved yet.
-fn add_unsaved_note(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
-    if status.unsaved_problem_updates > 0 {
-        let line = "  newer changes are not shown: the collector has not saved them yet";
-        text.push_str(&terminal::styled(DOUBTFUL, line, 4, width));
-    }
-}
-
 /// Formats a further finding: `14:00:03  warning: bond0 of pve-01..08 runs on 1 of 2 ports`.
 fn format_effect(finding: &v1::ProblemFinding) -> String {
     let state = if finding.is_over {
@@ -130,14 +63,14 @@ fn format_effect(finding: &v1::ProblemFinding) -> String {
 }
 
 /// Formats a problem's first line: `#7 critical: switch sw-a is gone`.
-fn render_headline(problem: &v1::Problem, indent: usize, width: Option<usize>) -> String {
+fn render_headline(problem: &v1::Problem, width: Option<usize>) -> String {
     let style = match problem.closed_unix_ms {
         Some(_) => GOOD,
         None => severity::style(problem.severity()),
     };
     let (number, word) = (problem.number, severity::of(problem));
-    let line = format!("{:indent$}#{number} {word}: {}", "", problem.headline);
-    terminal::styled(style, &line, indent + 2, width)
+    let line = format!("#{number} {word}: {}", problem.headline);
+    terminal::styled(style, &line, 2, width)
 }
 
 /// Formats when a problem was open: `since 2026-11-21 14:00:00, came back 2 times`.
