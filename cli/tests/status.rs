@@ -72,7 +72,11 @@ impl Query for Collector {
         request: Request<v1::FindThingsRequest>,
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
         let mut found = v1::FindThingsResponse::default();
-        for name in request.into_inner().names {
+        let request = request.into_inner();
+        for mut name in request.names {
+            if request.is_search && name == "e-01" {
+                name = "pve-01".to_owned();
+            }
             let (kind, id, problems) = match name.as_str() {
                 "#7" => (v1::ThingKind::Problem, "7", vec![7]),
                 "6" => (v1::ThingKind::Problem, "6", vec![6]),
@@ -86,6 +90,7 @@ impl Query for Collector {
             found.things.push(v1::Thing {
                 kind: kind.into(),
                 id: id.to_owned(),
+                spelling: name.clone(),
                 label: name,
                 problems,
                 ..v1::Thing::default()
@@ -707,6 +712,7 @@ fn problem_is_looked_up_by_number() {
     check_no_answer(&asked(&["9"]), &["cannot find 9"]);
 
     assert!(text(&asked(&["pve-01"]).stdout).ends_with(&shown));
+    assert!(text(&asked(&["e-01"]).stdout).ends_with(&shown));
     assert!(!text(&asked(&["pve-02"]).stdout).contains("#7"));
 
     let words = ["why", "--json", "--identity", file.to_str().unwrap()];
@@ -719,7 +725,7 @@ fn check_stops_unless_every_name_is_understood() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), ca());
     let file = identity(dir.path(), &[serve(&ca).to_string()], &ca, &ca);
 
-    for name in ["dropped", "qdevice", "typo"] {
+    for name in ["dropped", "qdevice", "typo", "e-01"] {
         let output = run(
             dir.path(),
             &[

@@ -26,15 +26,23 @@ impl Client {
         Ok(targets)
     }
 
-    /// Like [`Self::resolve_all`], for one name.
+    /// Like [`Self::resolve_all`], for one name that is only looked at. As in the page's search, a
+    /// part of it is enough if nothing else has that part.
     pub(crate) fn resolve(
         &self,
         cluster: &str,
         name: &str,
         kinds: &[ThingKind],
     ) -> Result<v1::Thing, ClientError> {
-        let mut targets = self.resolve_all(cluster, &[name.to_owned()], kinds)?;
-        Ok(targets.pop().unwrap_or_default())
+        let names = [name.to_owned()];
+        let mut targets = self.resolve_all(cluster, &names, kinds);
+        if matches!(targets, Err(ClientError::NotFound { .. }))
+            && let Ok([only]) = self.find_things(cluster, &names, kinds, true).as_deref()
+        {
+            // A search does not say which problems its results have.
+            targets = self.resolve_all(cluster, std::slice::from_ref(&only.spelling), kinds);
+        }
+        Ok(targets?.pop().unwrap_or_default())
     }
 
     pub(crate) fn list_targets(

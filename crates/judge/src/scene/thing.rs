@@ -71,7 +71,7 @@ pub struct NamedItem {
     /// The thing itself, then the elements whose faults also concern it. Empty for a problem.
     pub elements: Vec<Element>,
     aliases: Vec<String>,
-    /// Further words that only a search knows: the addresses of a port, and the switch's name for it.
+    /// Further names, which count less: the addresses of a port, and the switch's name for it.
     keywords: Vec<String>,
 }
 
@@ -115,6 +115,11 @@ impl NamedItem {
         // `quorate check 1` must not say GO for a corosync link to somebody who means a node.
         let id = (self.kind != Kind::Link).then_some(&self.id);
         id.into_iter().chain([&self.name]).chain(&self.aliases)
+    }
+
+    fn fit(&self, typed: &str) -> Option<Fit> {
+        self.exact_match(typed)
+            .or_else(|| self.loose_match(&typed.to_lowercase()))
     }
 
     /// Matches the typed name against `kind:id`, and then against the item's names.
@@ -240,13 +245,15 @@ impl NameIndex {
         }
     }
 
-    /// Returns the only thing of a wanted kind that has exactly this name. It never guesses.
+    /// Returns the only thing of a wanted kind that has this name. It knows the same names as
+    /// [`Self::search`], but a part is not enough: `check pve-1` must not say GO for pve-10.
     pub fn find(
         &self,
         typed: &str,
         is_wanted: &dyn Fn(Kind) -> bool,
     ) -> Result<NamedItem, LookupError> {
-        let mut choices = self.best_matches(|item| item.exact_match(typed));
+        let mut choices =
+            self.best_matches(|item| item.fit(typed).filter(|fit| *fit < Fit::Partial));
         if choices.is_empty() {
             choices.extend(self.parse_switch_link(typed));
         }
@@ -266,12 +273,7 @@ impl NameIndex {
 
     /// Returns the things with this name. If there is none, case does not count, and then a part is enough.
     pub fn search(&self, typed: &str) -> Vec<NamedItem> {
-        let typed = typed.trim();
-        let lowercase = typed.to_lowercase();
-        self.best_matches(|item| {
-            item.exact_match(typed)
-                .or_else(|| item.loose_match(&lowercase))
-        })
+        self.best_matches(|item| item.fit(typed.trim()))
     }
 
     /// Returns the items that share the best rating from `fit_of`.
@@ -309,6 +311,13 @@ impl NameIndex {
             .map(|(node, _)| node);
 
         // Suggest only from short lists.
+        let mut containing = self.search(typed);
+        containing.retain(|item| is_wanted(item.kind) && item.kind != Kind::Port);
+        if (1..=MAX_CHOICES).contains(&containing.len()) {
+            let names = containing.iter().map(|item| &item.name);
+            return UnknownName::new("anything named", typed, names);
+        }
+
         let mut known = Vec::new();
         for item in self.0.values().filter(|item| is_wanted(item.kind)) {
             let is_suggested = match item.kind {
@@ -371,6 +380,10 @@ impl NameIndex {
                 item.keywords.push(address.address.to_string());
             }
             let plug = scene.world().plug(&(node.name.clone(), link.name.clone()));
+            // Several switches have an Ethernet5.
+            if let (Some(switch), Some(switch_port)) = (&plug.switch, &plug.switch_port) {
+                item.label = format!("{port} ({switch} {switch_port})");
+            }
             item.keywords.extend(plug.switch_port);
 
             if let Some(vlan) = link.vlan {
@@ -492,6 +505,8 @@ mod tests {
             "777",
             "pve-02",
             "PVE-03",
+            "Ethernet3",
+            "pve-0",
             "pve-03/bnd0",
         ] {
             lines.push(match index.find(typed, &|_| true) {
@@ -508,7 +523,9 @@ mod tests {
             problem #777 (Cable is cut)
             777 can mean 3 things; write `guest:777` for guest 777, or `vlan:777` for VLAN 777, or `problem:777` for problem #777 (Cable is cut)
             pve-02 can mean 2 things; write `node:pve-02` for node pve-02, or `guest:777` for guest 777
-            cannot find anything named PVE-03; did you mean pve-03?
+            node pve-03
+            Ethernet3 can mean 2 things; write `port:pve-02/eno2` for pve-02/eno2 (sw-b Ethernet3), or `port:pve-03/eno1` for pve-03/eno1 (sw-a Ethernet3)
+            cannot find anything named pve-0; choose from pve-01..08
             cannot find anything named pve-03/bnd0; did you mean pve-03/bond0?"#]].assert_eq(&lines.join("\n"));
 
         for typed in [
@@ -561,7 +578,13 @@ mod tests {
         let index = NameIndex::of(&fixture.scene());
         let labels =
             |typed: &str| Vec::from_iter(index.search(typed).into_iter().map(|it| it.label));
-        assert_eq!(labels("ethernet3"), ["pve-02/eno2", "pve-03/eno1"]);
+        assert_eq!(
+            labels("ethernet3"),
+            [
+                "pve-02/eno2 (sw-b Ethernet3)",
+                "pve-03/eno1 (sw-a Ethernet3)"
+            ]
+        );
 
         let links = fixture.cluster.nodes[&name("pve-03")].seen.known_links();
         let (link, address) = links
@@ -570,8 +593,10 @@ mod tests {
             .unwrap();
         assert_eq!(
             labels(&address.to_string()),
-            [format!("pve-03/{}", link.name)]
+            ["pve-03/eno3 (sw-b Ethernet6)"]
         );
+        let found = index.find(&address.to_string(), &|_| true).unwrap();
+        assert_eq!(found.id, format!("pve-03/{}", link.name));
     }
 
     #[test]
