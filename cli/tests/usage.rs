@@ -78,6 +78,12 @@ fn usage_error_exits_64() {
         assert_eq!(output.status.code(), Some(64), "{line}");
     }
     assert!(err(&quorate(&["pve-03"])).contains("`quorate status pve-03`"));
+
+    let update = err(&quorate(&["update"]));
+    assert!(
+        update.contains("`quorate rollout run`") && !update.contains("mute"),
+        "{update}"
+    );
 }
 
 #[test]

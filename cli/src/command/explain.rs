@@ -10,7 +10,7 @@ use crate::render::{answer, terminal};
 
 /// Explain a problem: what it means, and what to do
 ///
-/// Without a name, lists all pages.
+/// Without a name, lists all pages. With another word, lists the pages about it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -29,18 +29,28 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let answer = match &args.name {
-        None => Ok(render_list()),
+        None => Ok(render_list("")),
         Some(name) => render_page(name),
     };
     answer::print(answer, false)
 }
 
-fn render_list() -> String {
+/// Lists the pages that have `word` in their name, their title or one of their rules.
+fn render_list(word: &str) -> String {
+    let word = word.to_lowercase();
+    let is_about_word = |page: &HelpPage| {
+        let rules = rule::all().filter(|rule| rule.page == *page);
+        let mut texts = rules
+            .map(|rule| rule.name)
+            .chain([page.name(), page.title()]);
+        texts.any(|text| text.to_lowercase().contains(&word))
+    };
+
     let widest = HelpPage::all().map(|page| page.name().len()).max();
     let name_width = widest.unwrap_or_default();
 
     let mut text = String::new();
-    for page in HelpPage::all() {
+    for page in HelpPage::all().filter(is_about_word) {
         let line = format!("{:name_width$}  {}", page.name(), page.title());
         text += &terminal::wrap(&line, name_width + 2, Some(terminal::table_width()));
     }
@@ -48,7 +58,14 @@ fn render_list() -> String {
 }
 
 fn render_page(name: &str) -> Result<String, UnknownName> {
-    let page = rule::help_page(name).ok_or_else(|| unknown_page(name))?;
+    let Some(page) = rule::help_page(name) else {
+        let list = render_list(name);
+        return if list.is_empty() {
+            Err(unknown_page(name))
+        } else {
+            Ok(list)
+        };
+    };
     let markdown = rule::documentation(page);
     // If the output is not a terminal, return the raw Markdown.
     let Some(width) = terminal::width() else {
@@ -98,12 +115,18 @@ fn is_prose(line: &str) -> bool {
     !line.is_empty() && !line.starts_with('#')
 }
 
-/// Offers all pages, but only the rules that begin like `name`: the full list is too long to read.
+/// Offers a rule only for a typo: the list of all is too long to read.
 fn unknown_page(name: &str) -> UnknownName {
-    let rules = rule::all().map(|rule| rule.name);
-    let alike = rules.filter(|known| known.get(..2) == name.get(..2));
-    let pages = HelpPage::all().map(HelpPage::name);
-    UnknownName::new("page", name, pages.chain(alike))
+    let pages = || HelpPage::all().map(HelpPage::name);
+    let typo = UnknownName::new(
+        "page",
+        name,
+        pages().chain(rule::all().map(|rule| rule.name)),
+    );
+    if typo.suggestions().is_empty() {
+        return UnknownName::new("page", name, pages());
+    }
+    typo
 }
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
@@ -133,9 +156,21 @@ mod tests {
     }
 
     #[test]
+    fn word_lists_only_its_pages() {
+        let list = render_page("Corosync").unwrap();
+        assert!(
+            list.contains("corosync-link  ") && !list.contains("bridge  "),
+            "{list}"
+        );
+
+        let error = render_page("corosync-xyz").unwrap_err().to_string();
+        assert!(!error.contains("corosync-link-down"), "{error}");
+    }
+
+    #[test]
     fn every_page_is_listed_and_fits() {
         for page in HelpPage::all() {
-            assert!(render_list().contains(page.name()));
+            assert!(render_list("").contains(page.name()));
             assert!(render_page(page.name()).unwrap().contains(page.title()));
             for width in [20, 80] {
                 let styled = render_markdown(&rule::documentation(page), width);

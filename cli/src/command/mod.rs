@@ -90,7 +90,7 @@ commands! {
     }
 }
 
-const TARGET_HELP: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1), storage, VLAN, corosync link (link1), \
+const TARGET_HELP: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1, Ethernet5, an address), storage, VLAN, corosync link (link1), \
     qdevice, guest or problem. If a name is ambiguous, write its kind: guest:102, vlan:102, problem:102.";
 
 /// Returns the clap definition. Its help lists the commands in groups, which clap cannot do itself.
@@ -128,6 +128,20 @@ pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
         Err(error) => error,
     };
 
+    // clap would suggest `mute`, which is spelt most alike.
+    if args
+        .get(1)
+        .is_some_and(|word| word == "update" || word == "upgrade")
+    {
+        error.remove(ContextKind::SuggestedSubcommand);
+        add_tip(
+            &mut error,
+            "`quorate rollout run` updates the nodes, and `quorate install` updates Quorate"
+                .to_owned(),
+        );
+        return Err(error);
+    }
+
     let mut with_status = vec!["quorate".into(), "status".into()];
     with_status.extend(args.iter().skip(1).cloned());
     let Ok(Cli {
@@ -145,12 +159,16 @@ pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     if error.kind() == ErrorKind::InvalidSubcommand {
         let command = shell!("quorate status {}", terminal::escape(target));
         let tip = format!("if that is a node, guest or switch, try `{command}`");
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(vec![tip.into()]),
-        );
+        add_tip(&mut error, tip);
     }
     Err(error)
+}
+
+fn add_tip(error: &mut clap::Error, tip: String) {
+    error.insert(
+        ContextKind::Suggested,
+        ContextValue::StyledStrs(vec![tip.into()]),
+    );
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl UnknownName {
     }
 
     /// Returns the closest names, or none if no name is close.
-    fn suggestions(&self) -> Vec<&str> {
+    pub fn suggestions(&self) -> Vec<&str> {
         let typed = normalized(&self.name);
         // Allow fewer typos in a short name, or any other short name would match.
         let mut max_typos = MAX_TYPOS.min(typed.len() / 2);
