@@ -27,17 +27,12 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 
     let site = config.site();
     print(format!(
-        "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
+        "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}",
         config.state_dir.display(),
         config.listen,
         config.enrolment.listen,
         count_with_noun(site.switches.len(), "switch", "switches"),
         count_with_noun(site.dependencies.len(), "dependency", "dependencies"),
-        count_with_noun(
-            config.thresholds().overrides.len(),
-            "override of thresholds",
-            "overrides of thresholds"
-        ),
         count_with_noun(receivers.len(), "receiver of alerts", "receivers of alerts"),
     ))
 }

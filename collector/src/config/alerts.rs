@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use alerts::alert::{Grouping, Policy, Route, Times};
+use alerts::alert::{Policy, Route, Times};
 use health::element::pattern::Pattern;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
@@ -15,10 +15,6 @@ use super::Config;
 use crate::notify::setting::{KeyError, must_be, parse_text};
 use crate::notify::{DeliveryConfig, Heartbeat, Secret};
 
-/// The default of `alerts.settle_ms`.
-const SETTLE_MS: u32 = 300;
-/// The upper limit of `alerts.settle_ms`, the wait for all effects of one failure to arrive.
-const MAX_SETTLE_MS: u32 = 60_000;
 const MAX_PAGE_BYTES: usize = 500;
 const DAYS: [(&str, Weekday); 7] = [
     ("mon", Weekday::Monday),
@@ -34,8 +30,6 @@ const WHOLE_DAY: &str = "00:00-24:00";
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(super) struct AlertsTable {
-    /// How long a finding must last before it opens a problem and causes an alert.
-    pub(super) settle_ms: u32,
     weekly: bool,
     /// The URL of the web UI. If empty, messages link to the collector's own address.
     #[serde(deserialize_with = "parse_page_url")]
@@ -47,7 +41,6 @@ pub(super) struct AlertsTable {
 impl Default for AlertsTable {
     fn default() -> Self {
         Self {
-            settle_ms: SETTLE_MS,
             weekly: true,
             page: String::new(),
             heartbeat_url: Secret::Unset,
@@ -59,10 +52,6 @@ impl Default for AlertsTable {
 impl AlertsTable {
     pub(super) fn errors(&self) -> Vec<KeyError> {
         let mut found = Vec::new();
-        if self.settle_ms > MAX_SETTLE_MS {
-            let why = format!("must be at most {MAX_SETTLE_MS}");
-            found.push(KeyError::new("alerts.settle_ms", why));
-        }
         if !(10..=86_400).contains(&self.heartbeat_every_s) {
             let why = "must be from 10 to 86400";
             found.push(KeyError::new("alerts.heartbeat_every_s", why));
@@ -87,7 +76,6 @@ pub(super) struct RouteRow {
     hours: Hours,
     #[serde(deserialize_with = "parse_time_zone")]
     zone: TimeZone,
-    group: Grouping,
     /// Hours between reminders; 0 disables them.
     repeat_h: u16,
     resolved: bool,
@@ -104,7 +92,6 @@ impl Default for RouteRow {
             days: Vec::new(),
             hours: Hours::default(),
             zone: TimeZone::UTC,
-            group: Grouping::Problem,
             repeat_h: 24,
             resolved: true,
         }
@@ -252,7 +239,6 @@ impl RouteRow {
             nodes: self.nodes.clone(),
             clusters: self.clusters.clone(),
             times: (!is_always).then_some(times),
-            grouping: self.group,
             repeat_ms: (self.repeat_h > 0).then(|| i64::from(self.repeat_h) * 3_600_000),
             sends_resolved: self.resolved,
         }

@@ -14,7 +14,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use health::topology::{DeclaredSwitch, Dependency};
-use judge::scene::{Override, Thresholds};
+use judge::scene::Thresholds;
 use serde::{Deserialize, Deserializer};
 
 use crate::access::addresses::{AgentAddresses, BadAddress, HostAddress};
@@ -53,8 +53,6 @@ pub(crate) struct Config {
     switches: Vec<DeclaredSwitch>,
     #[serde(rename = "dependency")]
     dependencies: Vec<Dependency>,
-    #[serde(rename = "override")]
-    overrides: Vec<Override>,
     #[serde(rename = "route")]
     routes: Vec<RouteRow>,
     /// One message for each unknown key or name.
@@ -77,7 +75,6 @@ impl Default for Config {
             receivers: ReceiverTables::default(),
             switches: Vec::new(),
             dependencies: Vec::new(),
-            overrides: Vec::new(),
             routes: Vec::new(),
             ignored: Vec::new(),
         }
@@ -157,13 +154,6 @@ impl Config {
         found.extend(self.switch_errors());
         found.extend(self.dependency_errors());
         found.extend(self.threshold_errors());
-        found
-    }
-
-    /// Finds the settings that an upgrade can leave without effect, other than unknown keys.
-    fn ineffective_settings(&self) -> Vec<KeyError> {
-        let mut found = self.unknown_names_in_routes();
-        found.extend(self.empty_overrides());
         found
     }
 

@@ -1,7 +1,7 @@
 //! The settings that describe the site's network, such as its switches, and the thresholds of the
 //! monitoring rules.
 //!
-//! Both apply to all clusters of this collector: patterns and overrides match nodes in any cluster.
+//! Both apply to all clusters of this collector: patterns match nodes in any cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,12 +9,14 @@ use std::sync::Arc;
 
 use health::topology::Site;
 use judge::scene::Thresholds;
-use serde::Serialize;
 
 use super::Config;
 use crate::cluster::declarations::Declarations;
 use crate::notify::setting::KeyError;
 
+/// How long a finding must last before it opens a problem, so that all effects of one failure arrive
+/// first and share its alert.
+const SETTLE_MS: u64 = 300;
 /// The maximum length of a switch name, which appears in messages.
 const MAX_NAME_CHARS: usize = 100;
 /// The largest value accepted for any threshold.
@@ -24,8 +26,8 @@ impl Config {
     pub(crate) fn declarations(&self) -> Declarations {
         Declarations {
             site: Arc::new(self.site()),
-            thresholds: Arc::new(self.thresholds()),
-            window_ms: u64::from(self.alerts.settle_ms),
+            thresholds: Arc::new(self.thresholds.clone()),
+            window_ms: SETTLE_MS,
         }
     }
 
@@ -35,13 +37,6 @@ impl Config {
             switches: self.switches.clone(),
             dependencies: self.dependencies.clone(),
             ..Site::default()
-        }
-    }
-
-    pub(crate) fn thresholds(&self) -> Thresholds {
-        Thresholds {
-            overrides: self.overrides.clone(),
-            ..self.thresholds.clone()
         }
     }
 
@@ -96,39 +91,18 @@ impl Config {
     }
 
     pub(super) fn threshold_errors(&self) -> Vec<KeyError> {
-        let mut found = out_of_range("thresholds", &self.thresholds);
+        let mut found = out_of_range(&self.thresholds);
         let warning_us = self.thresholds.latency_warning_us;
         if self.thresholds.latency_critical_us < warning_us {
             let why =
                 format!("must be at least `thresholds.latency_warning_us`, which is {warning_us}");
             found.push(KeyError::new("thresholds.latency_critical_us", why));
         }
-
-        for (row, values) in self.overrides.iter().enumerate() {
-            found.extend(out_of_range(&format!("override.{row}"), values));
-            if values.node.is_none() && values.interface.is_none() {
-                let why = "is missing: name a node, an interface or both; for all nodes there is [thresholds]";
-                found.push(KeyError::new(format!("override.{row}.node"), why));
-            }
-        }
-        found
-    }
-
-    /// An override is also empty if its only threshold was retired.
-    pub(super) fn empty_overrides(&self) -> Vec<KeyError> {
-        let mut found = Vec::new();
-        for (row, values) in self.overrides.iter().enumerate() {
-            if values.is_empty() {
-                let why = "has no threshold to override: add a key of [thresholds]";
-                found.push(KeyError::new(format!("override.{row}"), why));
-            }
-        }
         found
     }
 }
 
-/// Checks all numbers of a table of thresholds.
-fn out_of_range(table: &str, thresholds: &impl Serialize) -> Vec<KeyError> {
+fn out_of_range(thresholds: &Thresholds) -> Vec<KeyError> {
     let mut found = Vec::new();
     let fields = serde_json::to_value(thresholds).unwrap_or_default();
     for (key, value) in fields.as_object().into_iter().flatten() {
@@ -136,7 +110,7 @@ fn out_of_range(table: &str, thresholds: &impl Serialize) -> Vec<KeyError> {
             && !(1..=MAX_THRESHOLD).contains(&number)
         {
             let why = format!("must be from 1 to {MAX_THRESHOLD}");
-            found.push(KeyError::new(format!("{table}.{key}"), why));
+            found.push(KeyError::new(format!("thresholds.{key}"), why));
         }
     }
     found

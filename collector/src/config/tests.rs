@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use expect_test::{Expect, expect};
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use health::topology::{PortPattern, ServicePlace, SharedService};
 use serde::de::{DeserializeOwned, Visitor, value};
 
@@ -105,7 +105,6 @@ fn example_config_lists_every_key_with_its_default() {
         ("receiver", keys_of::<ReceiverTables>()),
         ("switch", keys_of::<DeclaredSwitch>()),
         ("dependency", keys_of::<Dependency>()),
-        ("override", keys_of::<Override>()),
         ("route", keys_of::<RouteRow>()),
     ] {
         assert_eq!(keys_in(&example[table]), keys, "{table}");
@@ -149,7 +148,6 @@ fn commented_example_settings_are_valid() {
         site.place_of(SharedService::Qdevice),
         Some(&ServicePlace::External)
     );
-    assert_eq!(config.thresholds().overrides.len(), 1);
     // The example has one receiver of each kind, and a second one for four of the kinds.
     let receivers = config.receivers.named();
     assert_eq!(receivers.len(), drafts().len() + 4);
@@ -158,10 +156,9 @@ fn commented_example_settings_are_valid() {
 #[test]
 fn declarations_and_thresholds_are_read() {
     let text = "[thresholds]\nflaps = 9\n[[switch]]\nname = 'sw-a'\nports = ['pve-0[1-8]/eno1']\n\
-                [[dependency]]\nservice = 'qdevice'\non = 'pve-03'\n\
-                [[override]]\nnode = 'pve-03'\ninterface = 'eno1'\nflaps = 20\n";
+                [[dependency]]\nservice = 'qdevice'\non = 'pve-03'\n";
     let config = parse(text).unwrap();
-    let (site, thresholds) = (config.site(), config.thresholds());
+    let site = config.site();
     assert_eq!(site.switches[0].name, "sw-a");
     assert_eq!(
         site.switches[0].ports,
@@ -170,12 +167,10 @@ fn declarations_and_thresholds_are_read() {
     let node = NodeName::new("pve-03").unwrap();
     assert_eq!(
         site.place_of(SharedService::Qdevice),
-        Some(&ServicePlace::Node(node.clone()))
+        Some(&ServicePlace::Node(node))
     );
     assert_eq!(site.place_of(SharedService::Collector), None);
-    assert_eq!(thresholds.for_node(&node).flaps(), 9);
-    let iface = IfaceName::new("eno1").unwrap();
-    assert_eq!(thresholds.for_node(&node).interface(&iface).flaps(), 20);
+    assert_eq!(config.declarations().thresholds.flaps, 9);
 }
 
 #[test]
@@ -203,8 +198,6 @@ fn declaration_errors_name_their_line_and_key() {
             "[[dependency]]\nservice = 'qdevice'",
             "[[dependency]]\nservice = 'qdevice'\non = 'a'\n[[dependency]]\nservice = 'qdevice'\non = 'external'",
             "[thresholds]\nflap = 3\nflaps = 0\nlatency_critical_us = 100",
-            "[[override]]\nflaps = 0\n[[override]]\nnode = 'pve-01'",
-            "[[override]]\ninterface = 'a b'",
         ],
         &expect![[r#"
             collector.toml:2: `switch.name` must be a name of at most 100 characters
@@ -223,10 +216,6 @@ fn declaration_errors_name_their_line_and_key() {
             collector.toml:2: `thresholds.flap` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
             collector.toml:3: `thresholds.flaps` must be from 1 to 1000000000
             collector.toml:4: `thresholds.latency_critical_us` must be at least `thresholds.latency_warning_us`, which is 2000
-            collector.toml:1: `override.node` is missing: name a node, an interface or both; for all nodes there is [thresholds]
-            collector.toml:2: `override.flaps` must be from 1 to 1000000000
-            collector.toml:3: `override` has no threshold to override: add a key of [thresholds]
-            collector.toml:2: `override.interface` is invalid: "a b" is not an interface name: 1 to 15 bytes without '/' or blanks
         "#]],
     );
 }
@@ -296,15 +285,28 @@ fn invalid_routes_and_unrouted_receivers_are_reported() {
 
 #[test]
 fn start_ignores_unknown_keys_and_retired_thresholds() {
-    let text = "[web]\nlistn = '127.0.0.1:7462'\n[[override]]\nnode = 'a'\nretired = 1\n[later]\nkey = 1\n";
+    let text = "[web]\nlistn = '127.0.0.1:7462'\n[[override]]\nnode = 'a'\n[thresholds]\nflap_window_s = 60\n";
     let config = parse_for_start(text).unwrap();
     assert_eq!(config.web, WebTable::default());
     expect![[r#"
         collector.toml:2: `web.listn` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
-        collector.toml:3: `override` has no threshold to override: add a key of [thresholds]
-        collector.toml:5: `override.retired` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
-        collector.toml:6: `later` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys"#]].assert_eq(&config.ignored.join("\n"));
+        collector.toml:3: `override` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+        collector.toml:6: `thresholds.flap_window_s` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys"#]].assert_eq(&config.ignored.join("\n"));
     assert!(config.deny_ignored().is_err());
+}
+
+#[test]
+fn retired_key_with_its_default_is_no_mistake() {
+    let released = include_str!("../../testdata/releases/0.1.0/collector.toml");
+    assert_eq!(parse(released).unwrap(), parse(EXAMPLE).unwrap());
+
+    let grouped = |by: &str| {
+        parse(&format!(
+            "{released}[[route]]\nto = ['*']\ngroup = '{by}'\n"
+        ))
+    };
+    assert!(grouped("incident").is_ok());
+    assert!(grouped("node").is_err());
 }
 
 #[test]
@@ -436,9 +438,9 @@ fn invalid_keys_and_values_are_reported() {
             "[enrolment]\nlisten = 'localhost'",
             "enrolment = 3",
             "\n\n[enrolment\n",
-            "[alerts]\nsettle_ms = 60001\nheartbeat_every_s = 1",
+            "[alerts]\nheartbeat_every_s = 1",
             "alerts.weekly = 'no'",
-            "alerts.settle_ms = -1",
+            "alerts.heartbeat_every_s = -1",
         ],
         &expect![[r#"
             collector.toml:1: `lsiten` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
@@ -449,10 +451,9 @@ fn invalid_keys_and_values_are_reported() {
             collector.toml:2: `enrolment.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460"
             collector.toml:1: `enrolment` must be a table: write its name in brackets, and its keys below
             collector.toml:3: unclosed table, expected `]`
-            collector.toml:2: `alerts.settle_ms` must be at most 60000
-            collector.toml:3: `alerts.heartbeat_every_s` must be from 10 to 86400
+            collector.toml:2: `alerts.heartbeat_every_s` must be from 10 to 86400
             collector.toml:1: `alerts.weekly` must be true or false
-            collector.toml:1: `alerts.settle_ms` must be a whole number from 0 to 4294967295
+            collector.toml:1: `alerts.heartbeat_every_s` must be a whole number from 0 to 4294967295
         "#]],
     );
 }

@@ -1,6 +1,6 @@
 //! Test helpers: open a receiver from TOML, build its requests and interpret responses.
 
-use alerts::alert::{Grouping, Message, MessageKind, Policy, Route};
+use alerts::alert::{Message, MessageKind, Policy, Route};
 use judge::finding::Severity;
 use serde_json::Value as Json;
 
@@ -82,7 +82,6 @@ pub(super) fn policy(receivers: &[&str]) -> Policy {
         nodes: Vec::new(),
         clusters: Vec::new(),
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -320,7 +320,6 @@ mod tests {
                 to: [receiver.clone()].into(),
                 head: 1,
                 members: [1].into(),
-                group: String::new(),
                 ends_quietly: false,
                 message: alert::Message {
                     kind,

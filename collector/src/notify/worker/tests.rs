@@ -152,7 +152,6 @@ fn step(id: MessageId, (_, problem, kind, severity): Pending) -> AlertStep {
         to: [RECEIVER.to_owned()].into(),
         head: problem,
         members: [problem].into(),
-        group: String::new(),
         ends_quietly: false,
         message: Message {
             kind,

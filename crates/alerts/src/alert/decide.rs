@@ -85,7 +85,6 @@ fn add_update(messages: &mut Vec<PendingMessage>, receiver: &str, update: Update
         to: BTreeSet::from([receiver.to_owned()]),
         head: update.head,
         members: update.members,
-        group: update.group,
         ends_quietly: update.ends_quietly,
         message: update.message,
     });

@@ -42,7 +42,7 @@ pub use health::words::format_duration;
 pub use message::{Alarm, Message, MessageKind, MessageLine, cut};
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
-pub use policy::{Grouping, Policy, Route, Times};
+pub use policy::{Policy, Route, Times};
 pub use record::AlertRecord;
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
@@ -120,10 +120,6 @@ pub struct PendingMessage {
     pub head: RecordId,
     /// The leading findings of all that the thread covers.
     pub members: BTreeSet<RecordId>,
-    /// The grouping key: problems with the same key share a thread. Empty if the route does not
-    /// group problems.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub group: String,
     /// Whether the thread ends without a notification.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ends_quietly: bool,
@@ -140,7 +136,6 @@ pub struct Thread {
     pub alarms: BTreeSet<Alarm>,
     /// The guests that notifications have named since the thread last opened.
     pub hurt: BTreeSet<(u32, Harm)>,
-    pub group: String,
     pub ends_quietly: bool,
     /// The highest severity sent since the thread last opened.
     pub severity: Severity,
@@ -191,7 +186,6 @@ impl PendingMessage {
             to,
             head,
             members: BTreeSet::new(),
-            group: String::new(),
             ends_quietly: true,
             message,
         }
@@ -384,7 +378,6 @@ impl Alerts {
             notified: pending.members.clone(),
             alarms: message.alarms.clone(),
             hurt: hurt.map(|hurt| (hurt.guest.id, hurt.harm)).collect(),
-            group: pending.group.clone(),
             ends_quietly: pending.ends_quietly,
             severity: message.severity,
             last: Arc::clone(message),

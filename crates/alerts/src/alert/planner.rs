@@ -63,7 +63,6 @@ pub struct AlertInput<'a> {
 pub(super) struct Update {
     pub(super) head: RecordId,
     pub(super) members: BTreeSet<RecordId>,
-    pub(super) group: String,
     pub(super) ends_quietly: bool,
     pub(super) message: Message,
 }
@@ -73,7 +72,6 @@ impl Update {
     pub(super) fn is_same_as(&self, queued: &PendingMessage) -> bool {
         self.head == queued.head
             && self.members == queued.members
-            && self.group == queued.group
             && self.ends_quietly == queued.ends_quietly
             && self.message == queued.message
     }
@@ -167,9 +165,7 @@ impl<'a> ThreadView<'a> {
         let mut members = Vec::from_iter(sent.members.iter().filter_map(|id| problems.get(*id)));
 
         // A finding that has left the problem gets a thread of its own.
-        if let Some(last) = last
-            && sent.group.is_empty()
-        {
+        if let Some(last) = last {
             members
                 .retain(|record| record.id == head || record.place.problem == last.place.problem);
         }
@@ -215,13 +211,6 @@ struct Planner<'a> {
     composer: Composer<'a>,
 }
 
-/// The leads that belong in one thread.
-#[derive(Default)]
-struct ThreadTarget<'a> {
-    leads: Vec<&'a Lead<'a>>,
-    group: String,
-}
-
 impl Planner<'_> {
     /// Returns the messages that open, continue or end this receiver's threads, given the current
     /// leads.
@@ -229,16 +218,14 @@ impl Planner<'_> {
         let targets = self.assign_threads(leads);
 
         let mut updates = Vec::new();
-        for (head, target) in &targets {
-            let Some(top) = top_lead(target.leads.iter().copied()) else {
+        for (head, own) in &targets {
+            let Some(top) = top_lead(own.iter().copied()) else {
                 continue;
             };
             updates.extend(match self.threads.get(head) {
-                None => Some(self.open_thread(*head, target, top)),
-                Some(thread) if thread.sent.is_over => {
-                    Some(self.reopen_thread(thread, &target.leads, top))
-                }
-                Some(thread) => self.next_update(thread, &target.leads, top),
+                None => Some(self.open_thread(*head, own, top)),
+                Some(thread) if thread.sent.is_over => Some(self.reopen_thread(thread, own, top)),
+                Some(thread) => self.next_update(thread, own, top),
             });
         }
 
@@ -251,57 +238,27 @@ impl Planner<'_> {
     }
 
     /// Assigns each problem's leads to a thread. The key is the finding that started the thread.
-    fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<RecordId, ThreadTarget<'a>> {
+    fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<RecordId, Vec<&'a Lead<'a>>> {
         let mut by_problem: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
         for lead in leads {
             let problem = lead.record.place.problem;
             by_problem.entry(problem).or_default().push(lead);
         }
 
-        let mut targets: BTreeMap<RecordId, ThreadTarget<'_>> = BTreeMap::new();
+        let mut targets: BTreeMap<RecordId, Vec<&Lead<'_>>> = BTreeMap::new();
         for (problem, leads) in by_problem {
             let Some(top) = top_lead(leads.iter().copied()) else {
                 continue;
             };
-            let group = top.route.group_key(top.record);
-            let head = self
-                .existing_thread_for(problem, &leads, &group)
-                .or_else(|| self.planned_thread_of_group(&group, &targets))
-                .unwrap_or(top.record.id);
-
-            let target = targets.entry(head).or_default();
-            target.leads.extend(leads);
-            target.group = group;
+            let head = self.existing_thread_for(problem, &leads);
+            let head = head.unwrap_or(top.record.id);
+            targets.entry(head).or_default().extend(leads);
         }
         targets
     }
 
-    /// Returns the thread of this group that is about to be opened for another problem.
-    fn planned_thread_of_group(
-        &self,
-        group: &str,
-        targets: &BTreeMap<RecordId, ThreadTarget<'_>>,
-    ) -> Option<RecordId> {
-        if group.is_empty() {
-            return None;
-        }
-
-        for (head, target) in targets {
-            if target.group == group && !self.threads.contains_key(head) {
-                return Some(*head);
-            }
-        }
-        None
-    }
-
-    /// Returns the existing thread that a problem belongs in: its open one, else its last ended
-    /// one, else the open one of its group.
-    fn existing_thread_for(
-        &self,
-        problem: Number,
-        leads: &[&Lead<'_>],
-        group: &str,
-    ) -> Option<RecordId> {
+    /// Returns the existing thread that a problem belongs in: its open one, else its last ended one.
+    fn existing_thread_for(&self, problem: Number, leads: &[&Lead<'_>]) -> Option<RecordId> {
         if let Some(open) = self
             .threads
             .values()
@@ -315,26 +272,16 @@ impl Planner<'_> {
                 return Some(thread.head);
             }
         }
-
-        if group.is_empty() {
-            return None;
-        }
-        self.threads
-            .values()
-            .find(|thread| !thread.sent.is_over && thread.sent.group == group)
-            .map(|thread| thread.head)
+        None
     }
 
     /// Builds the first message of a new thread.
-    fn open_thread(&self, head: RecordId, target: &ThreadTarget<'_>, top: &Lead<'_>) -> Update {
+    fn open_thread(&self, head: RecordId, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
         Update {
             head,
-            members: target.leads.iter().map(|lead| lead.record.id).collect(),
-            group: target.group.clone(),
+            members: leads.iter().map(|lead| lead.record.id).collect(),
             ends_quietly: !top.route.sends_resolved || top.record.is_history(),
-            message: self
-                .composer
-                .message(MessageKind::Opened, top, &target.leads),
+            message: self.composer.message(MessageKind::Opened, top, leads),
         }
     }
 
@@ -375,7 +322,6 @@ impl Planner<'_> {
 
         if let Some(last) = thread.last
             && !last.is_open()
-            && sent.group.is_empty()
         {
             if self.waits_for_lead_to_close(top, last) {
                 return None;
@@ -643,8 +589,8 @@ impl Planner<'_> {
         !was_sent && !notified.any(|known| known.shares_line_with(record))
     }
 
-    /// Whether a lead that is not worse must still notify: its problem is new in a shared thread, or
-    /// a cluster-wide finding has long kept it quiet, or the receiver does not get that finding.
+    /// Whether a lead that is not worse must still notify: a cluster-wide finding has long kept it
+    /// quiet, or the receiver does not get that finding.
     fn needs_notification(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let (record, sent) = (lead.record, thread.sent);
         if sent.notified.contains(&record.id) {
@@ -654,9 +600,6 @@ impl Planner<'_> {
         let notified = sent.notified.iter();
         let mut notified = notified.filter_map(|id| self.input.problems.get(*id));
         let problem = record.place.problem;
-        if !sent.group.is_empty() && !notified.clone().any(|known| known.is_part_of(problem)) {
-            return true;
-        }
 
         let root = lead.cause.unwrap_or(record);
         if !root.is_attached() || record.finding(self.input.findings).is_none() {
@@ -831,7 +774,6 @@ impl Planner<'_> {
         Update {
             head: thread.head,
             members,
-            group: thread.sent.group.clone(),
             ends_quietly: thread.sent.ends_quietly,
             message,
         }

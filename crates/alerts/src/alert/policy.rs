@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
-use serde::Deserialize;
 
 use crate::problem::FindingRecord;
 use facts::name::NodeName;
@@ -35,24 +34,10 @@ pub struct Route {
     pub clusters: Vec<Pattern>,
     /// The times at which the route applies. `None` means always.
     pub times: Option<Times>,
-    pub grouping: Grouping,
     /// The interval of reminders about an open problem. `None` disables them.
     pub repeat_ms: Option<i64>,
     /// Whether to send a message when a problem is resolved.
     pub sends_resolved: bool,
-}
-
-/// Selects which problems share a message.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Grouping {
-    /// No grouping: one thread per problem.
-    #[default]
-    #[serde(alias = "incident")]
-    Problem,
-    Rule,
-    Node,
-    Cluster,
 }
 
 /// A range of hours on certain days, in a time zone.
@@ -108,20 +93,6 @@ impl Route {
                 .times
                 .as_ref()
                 .is_none_or(|times| times.contains(unix_ms))
-    }
-
-    /// Returns the key by which this route groups the finding with others. Empty if it does not
-    /// group.
-    pub fn group_key(&self, record: &FindingRecord) -> String {
-        match self.grouping {
-            Grouping::Problem => String::new(),
-            Grouping::Rule => format!("rule {}", record.rule),
-            Grouping::Cluster => "cluster".to_owned(),
-            Grouping::Node => match record.said.nodes.first() {
-                Some(node) => format!("node {node}"),
-                None => String::new(),
-            },
-        }
     }
 }
 

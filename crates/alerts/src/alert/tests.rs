@@ -46,7 +46,6 @@ fn route(to: &[&str]) -> Route {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     }
@@ -467,36 +466,6 @@ fn overnight_time_range_uses_its_time_zone_and_start_day() {
 }
 
 #[test]
-fn grouped_problems_share_a_message() {
-    let together = Route {
-        grouping: Grouping::Cluster,
-        ..route(&["chat"])
-    };
-    let mut harness = AlertHarness::new(vec![together]);
-    harness.degrades(1, "pve-01");
-    harness.degrades(2, "pve-02");
-    harness.after(0).check(&[(MessageKind::Opened, 1)]);
-    let others = |harness: &AlertHarness| {
-        harness
-            .alerts
-            .thread("chat", 1)
-            .unwrap()
-            .last
-            .others
-            .clone()
-    };
-    assert_eq!(others(&harness), ["Also: bond-degraded of pve-02/bond0."]);
-    harness.degrades(3, "pve-03");
-    harness.after(0).check(&[(MessageKind::More, 1)]);
-    assert!(others(&harness).concat().ends_with(", and 1 more."));
-    harness.closes(1);
-    harness.closes(3);
-    harness.after(MIN).check(&[(MessageKind::Changed, 2)]);
-    harness.closes(2);
-    harness.after(MIN).check(&[(MessageKind::Over, 2)]);
-}
-
-#[test]
 fn problem_about_late_events_closes_without_notification() {
     let mut harness = AlertHarness::one();
     let rule = "late-history";
@@ -649,12 +618,11 @@ fn messages_stay_in_order_under_random_problem_changes() {
     let seeds: u64 = std::env::var_os("QUORATE_LONG").map_or(40, |_| 400);
     for seed in 1..=seeds {
         let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
-        let grouped = Route {
-            grouping: Grouping::Node,
+        let reminding = Route {
             repeat_ms: Some(20 * MIN),
             ..route(&["mail", "pager"])
         };
-        let mut harness = AlertHarness::new(vec![route(&["chat", "pager"]), grouped]);
+        let mut harness = AlertHarness::new(vec![route(&["chat", "pager"]), reminding]);
         let mut received = BTreeMap::new();
         let mut numbers = 0;
         for _ in 0..80 {

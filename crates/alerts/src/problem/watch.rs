@@ -341,10 +341,9 @@ impl ProblemWatch {
             return RecoveryState::Unconfirmed(successor.news.cause.clone());
         }
 
-        let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
         let is_recounting = record.said.is_count
             && self.began.is_some_and(|(at_ms, last)| {
-                record.id <= last && scene.now.mono_ms < at_ms.saturating_add(window_ms)
+                record.id <= last && scene.now.mono_ms < at_ms.saturating_add(RATE_WINDOW_MS)
             });
 
         if is_recounting {

@@ -5,8 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, MessageKind, PendingMessage,
-    Policy, Route,
+    self, AlertInput, AlertStep, AlertTransition, Alerts, MessageKind, PendingMessage, Policy,
+    Route,
 };
 use alerts::problem::{FindingRecord, ProblemWatch, Problems, RecordId};
 use facts::proxmox::ceph::OkToStop;
@@ -358,7 +358,6 @@ fn deliver(alerts: &mut Alerts, input: &AlertInput<'_>) -> Vec<PendingMessage> {
         nodes: Vec::new(),
         clusters: Vec::new(),
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

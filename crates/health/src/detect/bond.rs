@@ -15,6 +15,7 @@ use super::port::{flaps, knows_duplex, link_fault};
 use crate::cluster::FreshNode;
 use crate::cluster::RememberedValue;
 use crate::fault::{Fault, Kind, LacpWait, LinkFault, PortCount, Rate, Than};
+use crate::world::thresholds::FLAP_WINDOW_MS;
 use crate::world::{Bond, World, configured};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
@@ -132,7 +133,7 @@ fn own_signal(node: &FreshNode<'_>, port: &IfaceName) -> Signal {
 
 /// Finds a bond that keeps losing its link or changing its port, unless one port explains that.
 fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<Fault> {
-    let thresholds = world.thresholds.for_node(node.name()).interface(&bond.name);
+    let thresholds = world.thresholds;
     let flapping = bond
         .ports
         .iter()
@@ -149,10 +150,10 @@ fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<F
         return Some(link_fault(node, &bond.name, kind, Family::Links));
     }
 
-    let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
+    let window_ms = FLAP_WINDOW_MS;
     let past = node.node.past.bonds.get(&bond.name)?;
     let times = past.active_changes.within(window_ms, node.now) as u64;
-    if flapping > 0 || times < u64::from(thresholds.flaps()) {
+    if flapping > 0 || times < u64::from(thresholds.flaps) {
         return None;
     }
 

@@ -49,7 +49,7 @@ fn long_maintenances(world: &World<'_>, faults: &mut Vec<Fault>) {
     };
 
     for (name, since_ms) in &witness.node.past.maintenance_since_ms {
-        let limit_s = world.thresholds.for_node(name).ha_maintenance_s();
+        let limit_s = world.thresholds.ha_maintenance_s;
         let duration_ms = world.now.mono_ms.saturating_sub(*since_ms);
         if duration_ms > u64::from(limit_s) * 1_000 {
             let kind = Kind::Ha(HaFault::LongMaintenance {

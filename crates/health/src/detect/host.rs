@@ -12,6 +12,9 @@ use crate::element::Element;
 use crate::fault::{Difference, Drift, Fault, HostFault, Kind};
 use crate::world::World;
 
+/// How long before a certificate expires that is reported.
+const EXPIRY_WARNING_S: i64 = 14 * DAY_S;
+
 /// The certificate that is the same on all nodes.
 const AUTHORITY: &str = "pve-root-ca.pem";
 const DAY_S: i64 = 86_400;
@@ -74,7 +77,7 @@ fn skewed_clocks(world: &World<'_>, faults: &mut Vec<Fault>) {
     let median = skews.get(skews.len() / 2).filter(|_| skews.len() >= 3);
     for &(skew_ms, name) in &skews {
         let ahead_ms = skew_ms - median.map_or(0, |(median_ms, _)| *median_ms);
-        if ahead_ms.unsigned_abs() > u64::from(world.thresholds.for_node(name).clock_skew_ms()) {
+        if ahead_ms.unsigned_abs() > u64::from(world.thresholds.clock_skew_ms) {
             let kind = Kind::Host(HostFault::Skewed {
                 ahead_ms,
                 has_median: median.is_some(),
@@ -174,7 +177,7 @@ fn lacks_local_storage(node: &FreshNode<'_>) -> Option<bool> {
 
 /// Whether tasks still wait for the node's disks. Those of a running backup are expected to.
 fn is_stalled(world: &World<'_>, node: &FreshNode<'_>) -> Option<bool> {
-    let limit = world.thresholds.for_node(node.name()).io_pressure_percent();
+    let limit = world.thresholds.io_pressure_percent;
     let pressure = node.host().and_then(|host| host.pressure.as_ref());
     let waits = pressure.map(|pressure| {
         pressure.io_percent >= f64::from(limit)
@@ -188,14 +191,13 @@ fn is_stalled(world: &World<'_>, node: &FreshNode<'_>) -> Option<bool> {
 fn expiring_certificates(world: &World<'_>, faults: &mut Vec<Fault>) {
     let mut authority = None;
     for node in &world.nodes {
-        let limit_s = i64::from(world.thresholds.for_node(node.name()).certificate_days()) * DAY_S;
         let mut own = Vec::new();
         for certificate in node.certificates().into_iter().flatten() {
             let Some(expires) = certificate.expires else {
                 continue;
             };
             let left_s = expires.as_second() - world.now.unix_ms / 1_000;
-            if left_s >= limit_s {
+            if left_s >= EXPIRY_WARNING_S {
                 continue;
             }
 

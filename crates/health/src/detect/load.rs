@@ -35,11 +35,11 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 /// Returns the node's lack of memory, CPU or I/O, if any. Slow I/O does not count during a
 /// backup.
 fn shortage(world: &World<'_>, node: &FreshNode<'_>, is_backup_running: bool) -> Option<Shortage> {
-    let (host, thresholds) = (node.host()?, world.thresholds.for_node(node.name()));
+    let (host, thresholds) = (node.host()?, world.thresholds);
     let (pressure, load) = (host.pressure.as_ref()?, host.load.over_5_min);
 
     let memory = host.memory.as_ref();
-    let lacks_memory = pressure.memory_percent >= f64::from(thresholds.memory_pressure_percent())
+    let lacks_memory = pressure.memory_percent >= f64::from(thresholds.memory_pressure_percent)
         && memory.is_some_and(|memory| memory.available_bytes < memory.total_bytes / MEMORY_PARTS);
     if lacks_memory {
         return Some(Shortage {
@@ -50,9 +50,9 @@ fn shortage(world: &World<'_>, node: &FreshNode<'_>, is_backup_running: bool) ->
     }
 
     let threads = f64::from(host.cpu_threads?);
-    let lacks_cpu = pressure.cpu_percent >= f64::from(thresholds.cpu_pressure_percent())
+    let lacks_cpu = pressure.cpu_percent >= f64::from(thresholds.cpu_pressure_percent)
         && load >= threads * LOAD_PER_THREAD;
-    let lacks_io = pressure.io_percent >= f64::from(thresholds.io_pressure_percent())
+    let lacks_io = pressure.io_percent >= f64::from(thresholds.io_pressure_percent)
         && load >= IO_QUEUE.max(threads / 2.0);
 
     let (resource, percent) = if lacks_cpu {

@@ -14,9 +14,11 @@ use crate::cluster::FreshNode;
 use crate::cluster::RememberedValue;
 use crate::fault::{Errors, Fault, Hang, LinkFault, Rate, Than};
 use crate::topology::{is_nic, is_port};
-use crate::world::thresholds::NodeThresholds;
+use crate::world::thresholds::{FLAP_WINDOW_MS, Thresholds};
 use crate::world::{World, linux_bond_of};
 
+/// How long a hang of a card that the kernel logged stays reported.
+const HANG_WINDOW_MS: u64 = 1_800_000;
 /// The time over which a port's errors are counted.
 const ERROR_WINDOW_MS: u64 = 600_000;
 /// Their share is also taken over this time, so that earlier traffic does not hide a new fault.
@@ -41,8 +43,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 }
 
 fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
-    let thresholds = world.thresholds.for_node(node.name());
-    for (card, hang) in hangs(node, thresholds) {
+    for (card, hang) in hangs(node) {
         faults.push(Fault::of_link(
             node.name(),
             card,
@@ -59,7 +60,7 @@ fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
     {
         let kinds = [
             no_link(node, link),
-            frame_loss(node, link, thresholds),
+            frame_loss(node, link, world.thresholds),
             slowdown(node, link),
         ];
         for kind in kinds.into_iter().flatten() {
@@ -133,11 +134,7 @@ fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
 }
 
 /// Returns why a card loses frames. Each of these causes the later ones, so only the first counts.
-fn frame_loss(
-    node: &FreshNode<'_>,
-    link: &Link,
-    thresholds: NodeThresholds<'_>,
-) -> Option<LinkFault> {
+fn frame_loss(node: &FreshNode<'_>, link: &Link, thresholds: &Thresholds) -> Option<LinkFault> {
     if !is_nic(link) {
         return None;
     }
@@ -152,7 +149,7 @@ fn frame_loss(
     }
 
     let past = node.port_past(&link.name)?;
-    let limit = u64::from(thresholds.interface(&link.name).port_errors());
+    let limit = u64::from(thresholds.port_errors);
     let mut are_rare = true;
     for (errors, frames) in [
         (&past.damaged, &past.received),
@@ -190,12 +187,11 @@ fn frame_loss(
 pub(super) fn flaps(
     node: &FreshNode<'_>,
     name: &IfaceName,
-    thresholds: NodeThresholds<'_>,
+    thresholds: &Thresholds,
 ) -> Option<Rate> {
-    let thresholds = thresholds.interface(name);
     let past = node.port_past(name)?;
-    let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
-    let limit = u64::from(thresholds.flaps());
+    let window_ms = FLAP_WINDOW_MS;
+    let limit = u64::from(thresholds.flaps);
 
     let times = past.link_changes_within(window_ms, node.now);
     if times >= limit {
@@ -224,12 +220,8 @@ fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
     LinkFault::slow(link.speed_mbps?, usual_mbps, Than::Before)
 }
 
-fn hangs<'a>(
-    node: &'a FreshNode<'_>,
-    thresholds: NodeThresholds<'_>,
-) -> BTreeMap<&'a IfaceName, Hang> {
+fn hangs<'a>(node: &'a FreshNode<'_>) -> BTreeMap<&'a IfaceName, Hang> {
     let events = node.journal().map_or(&[][..], |journal| &journal.events);
-    let window_ms = u64::from(thresholds.nic_hang_window_s()) * 1_000;
 
     // The journal uses the node's clock, for which the newest entry is a lower bound.
     let newest = events.iter().filter_map(|event| event.time).max();
@@ -247,14 +239,17 @@ fn hangs<'a>(
             continue;
         };
         let age_ms = now_ms.saturating_sub(time.as_millisecond());
-        if age_ms.unsigned_abs() > window_ms {
+        if age_ms.unsigned_abs() > HANG_WINDOW_MS {
             continue;
         }
 
         if event.meaning == Some(Meaning::CardHung) {
             let times = 1 + hangs.get(card).map_or(0, |hang| hang.rate.times);
             let hang = Hang {
-                rate: Rate { times, window_ms },
+                rate: Rate {
+                    times,
+                    window_ms: HANG_WINDOW_MS,
+                },
                 last_line: event.message.clone(),
                 reset_ago_ms: None,
             };

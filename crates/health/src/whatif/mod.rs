@@ -73,7 +73,6 @@ pub struct WhatIf {
     ballot: ballot::Ballot,
     qdevice: Option<ServicePlace>,
     collector: Option<ServicePlace>,
-    reforming_warning_ms: u64,
 }
 
 /// A yes-or-no answer that can be unknown.
@@ -121,7 +120,6 @@ impl WhatIf {
             ballot: ballot::Ballot::default(),
             qdevice: place(world, SharedService::Qdevice),
             collector: place(world, SharedService::Collector),
-            reforming_warning_ms: world.thresholds.reforming_warning_ms.into(),
         })
     }
 

@@ -4,6 +4,7 @@ use super::mask::NodeMask;
 use super::play::PlayResult;
 use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
 use crate::words::Loss;
+use crate::world::thresholds::SLOW_REFORMING_MS;
 use facts::name::{LinkNumber, NodeName};
 use facts::proxmox::ha::Armed;
 
@@ -291,7 +292,7 @@ impl WhatIf {
 
         Some(Reforming {
             ms,
-            is_dangerous: ms > self.reforming_warning_ms,
+            is_dangerous: ms > SLOW_REFORMING_MS,
             twice_outlasts_the_watchdog: ms.saturating_mul(2) > WATCHDOG_MS,
         })
     }

@@ -15,6 +15,7 @@ use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
 use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
 use health::world::membership::VoteMargin;
+use health::world::thresholds::SLOW_REFORMING_MS;
 use health::world::{Bond, World};
 
 use crate::scene::Scene;
@@ -370,13 +371,8 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
 pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
     let (mut slowest_ms, mut is_known) = (None, true);
     for node in setup.nodes {
-        let limit_ms = setup
-            .world
-            .thresholds
-            .for_node(node.name())
-            .reforming_warning_ms();
         let time_ms = node.reforming_ms();
-        slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > u64::from(limit_ms)));
+        slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > SLOW_REFORMING_MS));
         is_known &= time_ms.is_some();
     }
 

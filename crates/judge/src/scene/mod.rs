@@ -19,7 +19,7 @@ use health::whatif::{NotKnown, WhatIf};
 use health::world::World;
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
-pub use health::world::thresholds::{NodeThresholds, Override, Thresholds};
+pub use health::world::thresholds::Thresholds;
 
 /// The whole cluster at one moment.
 #[derive(Debug, Clone)]

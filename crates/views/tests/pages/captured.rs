@@ -7,7 +7,6 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::whatif::Hypothesis;
 use health::whatif::risks::{self, Depth};
-use health::world::thresholds::Thresholds;
 use judge::check::Basis;
 use judge::finding::{Finding, Severity};
 use judge::forecast::Forecaster;
@@ -45,11 +44,7 @@ fn captured(state: &'static str) -> Sample {
     sample.status.problems = found.iter().zip(1..).map(problem).collect();
     sample.status.overview = Some(views::convert::overview(&scene));
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
-    let thresholds = Thresholds {
-        reforming_warning_ms: 5_000,
-        ..Thresholds::default()
-    };
-    let mut what_if = Scene::new(cluster, now, &thresholds, &basis.site)
+    let mut what_if = Scene::new(cluster, now, &basis.thresholds, &basis.site)
         .what_if()
         .unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;

@@ -51,30 +51,26 @@ const TUNED: PrometheusPace = PrometheusPace {
     group_wait_s: 0,
 };
 
+fn time_quorate() -> Result<String> {
+    let plan = Plan::new(NODES, LINKS);
+    let toml = format!("{RELAXED_THRESHOLDS}{}", declaration(&plan));
+    let cluster = TestCluster::with_config(plan, &toml)?;
+    let hook = Hook::listen(cluster.rack.init(cluster.collector.station())?, |_| {
+        Reply::Status(200)
+    })?;
+    cluster
+        .collector
+        .configure(&cluster.rack, &(toml + &hook.receiver()))?;
+    pull_each_switch("Quorate, as shipped", &cluster.rack, &hook, 1)
+}
+
 pub(super) fn run() -> Result<Vec<String>> {
     shell::need(&PROGRAMS)?;
     let mut lines = vec![format!(
         "| | median of {} | longest |\n| --- | --: | --: |",
         LINKS - 1
     )];
-    for (what, settle_ms) in [
-        ("Quorate, as shipped", 300),
-        ("Quorate, `settle_ms = 0`", 0),
-    ] {
-        let plan = Plan::new(NODES, LINKS);
-        let toml = format!(
-            "alerts.settle_ms = {settle_ms}\n{RELAXED_THRESHOLDS}{}",
-            declaration(&plan)
-        );
-        let cluster = TestCluster::with_config(plan, &toml)?;
-        let hook = Hook::listen(cluster.rack.init(cluster.collector.station())?, |_| {
-            Reply::Status(200)
-        })?;
-        cluster
-            .collector
-            .configure(&cluster.rack, &(toml + &hook.receiver()))?;
-        lines.push(pull_each_switch(what, &cluster.rack, &hook, 1)?);
-    }
+    lines.push(time_quorate()?);
     for pace in [TUNED, STOCK] {
         let mut rack = Rack::new(NODES, LINKS)?;
         rack.add_station(STATION)?;

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alerts::alert::{
-    AlertStep, Alerts, Grouping, MessageKind, MuteRequest, NewMute, Policy, Route,
-};
+use alerts::alert::{AlertStep, Alerts, MessageKind, MuteRequest, NewMute, Policy, Route};
 use expect_test::expect;
 use facts::report::read_error::ReadError;
 use judge::finding::Severity;
@@ -25,7 +23,6 @@ fn policy() -> Arc<Policy> {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alerts::alert::{Grouping, Policy, Route};
+use alerts::alert::{Policy, Route};
 use judge::check::{Answer, ReasonKind};
 use judge::finding::Severity;
 
@@ -20,7 +20,6 @@ fn policy() -> Arc<Policy> {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -1,6 +1,6 @@
 //! Tests of the alerts about copied keys.
 
-use alerts::alert::{Grouping, MessageKind, Policy, Route};
+use alerts::alert::{MessageKind, Policy, Route};
 use judge::finding::Severity;
 
 use super::*;
@@ -13,7 +13,6 @@ fn harness() -> KeeperHarness {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

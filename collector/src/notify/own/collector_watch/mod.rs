@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertRecord, AlertStep, AlertTransition, Alerts, Grouping, Message, Policy,
-    Route,
+    self, AlertInput, AlertRecord, AlertStep, AlertTransition, Alerts, Message, Policy, Route,
 };
 use alerts::problem::{FindingRecord, ProblemWatch, Problems, RecordId};
 use health::cluster::{Cluster, CollectorRecord, Now};
@@ -121,7 +120,6 @@ impl CollectorWatch {
         for route in routes {
             own_routes.push(Route {
                 clusters: Vec::new(),
-                grouping: Grouping::Problem,
                 ..Route::clone(route)
             });
         }
@@ -146,7 +144,6 @@ impl CollectorWatch {
             nodes: Vec::new(),
             clusters: Vec::new(),
             times: None,
-            grouping: Grouping::Problem,
             repeat_ms: Some(PROBE_EVERY_MS),
             sends_resolved: true,
         };

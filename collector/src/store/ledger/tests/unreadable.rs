@@ -142,7 +142,6 @@ fn message_and_mute(fault: u64) -> Vec<AlertTransition> {
         to: ["chat".to_owned()].into(),
         head: fault,
         members: [fault].into(),
-        group: String::new(),
         ends_quietly: false,
         message: crate::notify::sample::switch_down(),
     };

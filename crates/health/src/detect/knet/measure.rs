@@ -13,6 +13,7 @@ use crate::topology::Stack;
 use crate::world::World;
 use crate::world::knet::{self, NodePair};
 use crate::world::membership::{name_of, names};
+use crate::world::thresholds::FLAP_WINDOW_MS;
 
 /// How long the pings that were lost during a change of membership stay in the recent loss. It must
 /// outlast the three minutes over which an agent counts them.
@@ -65,19 +66,14 @@ pub(super) fn disconnections<'a>(world: &World<'a>) -> Measures<'a> {
 /// Returns how often a connection has changed its state, or 0 if that is not too often.
 pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
     let may_flap = world.nodes.iter().any(|node| {
-        let thresholds = world.thresholds.for_node(node.name());
-        let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
         let mut links = node.node.past.knet.values();
-        links.any(|past| past.within(window_ms, node.now) >= thresholds.flaps() as usize)
+        links.any(|past| past.within(FLAP_WINDOW_MS, node.now) >= world.thresholds.flaps as usize)
     });
     let (Some(conf), true) = (world.nodelist(), may_flap) else {
         return Measures::new();
     };
 
     collect(world, |node| {
-        let thresholds = world.thresholds.for_node(node.name());
-        let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
-
         let mut values = Vec::new();
         for (id, link, _) in knet::statistics(node, "connected") {
             let changes = match (name_of(conf, id), knet::transitions(node, id, link)) {
@@ -85,11 +81,11 @@ pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
                     // A reboot or a restart of corosync takes a link down too (tests
                     // `repeated_reboots_are_not_flapping` and
                     // `restarts_of_corosync_neither_count_nor_hide_flapping`).
-                    knet::unexplained_changes(node, &peer, past, window_ms) as u64
+                    knet::unexplained_changes(node, &peer, past, FLAP_WINDOW_MS) as u64
                 }
                 _ => 0,
             };
-            let is_too_often = changes >= u64::from(thresholds.flaps());
+            let is_too_often = changes >= u64::from(world.thresholds.flaps);
             values.push((id, link, if is_too_often { changes } else { 0 }));
         }
         values

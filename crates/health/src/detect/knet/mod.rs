@@ -29,6 +29,7 @@ use crate::world::knet::{NodePair, configured_links};
 use crate::world::membership::reforming_ms;
 use crate::world::place::{Blame, Extent, Place};
 use crate::world::port;
+use crate::world::thresholds::FLAP_WINDOW_MS;
 use crate::world::transfer::{self, Transfer};
 use measure::Measures;
 
@@ -405,7 +406,7 @@ impl<'s> Survey<'s, '_> {
             }
             Mode::Flaps => KnetTrouble::Flaps(Rate {
                 times: worst,
-                window_ms: u64::from(self.world.thresholds.flap_window_s) * 1_000,
+                window_ms: FLAP_WINDOW_MS,
             }),
             Mode::Slow => KnetTrouble::Slow { us: worst },
             Mode::Lossy => KnetTrouble::Lossy {
@@ -513,7 +514,7 @@ fn retransmits(world: &World<'_>) -> Option<Fault> {
             .retransmits
             .rose_within(RETRANSMIT_WINDOW_MS, world.now);
         // The history counts only while the node reports the counter.
-        if rose >= u64::from(world.thresholds.for_node(node.name()).retransmits())
+        if rose >= u64::from(world.thresholds.retransmits)
             && node
                 .cmap()
                 .is_some_and(|cmap| cmap.count("stats.srp.mcast_retx").is_some())
