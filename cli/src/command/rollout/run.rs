@@ -208,6 +208,12 @@ impl<'a> Runner<'a> {
         for node in &before.nodes {
             names.push(parse_node_name(&node.name)?);
         }
+        let mut named = self.options.nodes.iter();
+        if let Some(name) = named.find(|name| !names.iter().any(|it| it.as_str() == *name)) {
+            let all = listed(BTreeSet::from_iter(&names));
+            let why = format!("the cluster has no node {name}; its nodes are {all}");
+            return Err(Stop::new(exit::USAGE, why));
+        }
         if self.options.logs_in() && !self.options.yes {
             confirm_logins(&names)?;
         }
@@ -256,16 +262,6 @@ impl<'a> Runner<'a> {
     fn open_for_named_nodes(&self) -> Result<bool, Stop> {
         let plan = self.fetch_rollout(true)?;
         let mut nodes = self.options.nodes.clone();
-        for name in &nodes {
-            if !plan.nodes.iter().any(|node| node.name == *name) {
-                let all = listed(BTreeSet::from_iter(
-                    plan.nodes.iter().map(|node| &node.name),
-                ));
-                let why = format!("the cluster has no node {name}; its nodes are {all}");
-                return Err(Stop::new(exit::USAGE, why));
-            }
-        }
-
         nodes.retain(|name| self.options.always_reboots() || is_pending(&plan, name));
         if nodes.is_empty() || plan.state() == v1::RolloutState::Open {
             return Ok(false);
@@ -348,7 +344,11 @@ impl<'a> Runner<'a> {
                  again afterwards."
             ));
         }
-        print_to_stderr(&plan::render(rollout, terminal::width()));
+
+        // A GO says what happens to guests that nobody moves, which would contradict the plan.
+        let mut shown = rollout.clone();
+        shown.verdict.take_if(|it| it.answer() == v1::Answer::Go);
+        print_to_stderr(&plan::render(&shown, terminal::width()));
         print_lines(&lines);
 
         if !self.options.yes {
@@ -745,7 +745,7 @@ fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode], reboots: &[&str])
     }
 
     let names = listed(nodes.iter().map(|node| &node.name));
-    let mut lines = vec![format!("For {names}, one at a time, this")];
+    let mut lines = vec![format!("It takes {names}, one at a time, and")];
     for (number, step) in (1..).zip(steps) {
         lines.push(format!("  {number}. {step}"));
     }
@@ -851,7 +851,7 @@ mod tests {
         ];
         let nodes = [&node("pve-01", &guests), &node("pve-02", &[])];
         expect![[r#"
-            For pve-01, pve-02, one at a time, this
+            It takes pve-01, pve-02, one at a time, and
               1. runs ssh {node} upgrade
               2. runs ssh {node} reboot
             It stops if WARN, NO-GO or UNKNOWN lasts. Run it again to continue.

@@ -178,8 +178,11 @@ impl Session {
 
         let is_granted = answer.is_done();
         let verdict = answer.verdict.unwrap_or_default();
-        if !self.is_json {
-            print_to_stderr(&verdict::render(&verdict, false, terminal::width()));
+        match verdict.answer() {
+            _ if self.is_json => {}
+            // A rollout has three verdicts for each node, and nobody can act on the promises now.
+            v1::Answer::Go => print_status(&verdict.sentence),
+            _ => print_to_stderr(&verdict::render(&verdict, false, terminal::width())),
         }
         let Some(maintenance) = answer.maintenance.filter(|_| is_granted) else {
             outcome.code = job.refusal(&verdict).unwrap_or(NOT_KNOWN);
@@ -329,10 +332,9 @@ impl Session {
                 Ok(over) => return accept_end(job, last_state, over, outcome),
             }
 
-            let line = match missing.as_slice() {
-                [] => format!("waiting: {node} must stay healthy for a moment"),
-                [only] => format!("waiting: {only}"),
-                [first, more @ ..] => format!("waiting: {first} (and {} more)", more.len()),
+            let line = match missing.first() {
+                Some(first) => format!("waiting: {first}"),
+                None => format!("waiting: {node} must stay healthy for a moment"),
             };
             if line != printed {
                 print_status(&line);

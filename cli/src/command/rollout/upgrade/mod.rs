@@ -12,6 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
+use facts::name::list::listed;
 use facts::text::error_chain;
 
 use super::login::Login;
@@ -68,22 +69,28 @@ pub(super) fn simulate(
     Err(describe(&objections))
 }
 
-/// Says each objection once, with its nodes, and each step once.
+/// Says each objection once, with its nodes. Those with the same step share it.
 fn describe(objections: &[(NodeName, Objection)]) -> Vec<String> {
-    let (mut lines, mut steps) = (Vec::new(), Vec::new());
+    let mut blocks: Vec<(&str, Vec<String>)> = Vec::new();
     for (_, objection) in objections {
         let same = objections.iter().filter(|(_, other)| other == objection);
-        let nodes = facts::name::list::listed(same.map(|(node, _)| node));
-        let (line, step) = (format!("On {nodes}, {objection}"), objection.step());
-        if !lines.contains(&line) {
-            lines.push(line);
-        }
-        if !steps.contains(&step) {
-            steps.push(step);
+        let line = format!("On {}, {objection}", listed(same.map(|(node, _)| node)));
+        match blocks
+            .iter_mut()
+            .find(|(step, _)| *step == objection.step())
+        {
+            Some((_, lines)) if lines.contains(&line) => {}
+            Some((_, lines)) => lines.push(line),
+            None => blocks.push((objection.step(), vec![line])),
         }
     }
-    lines.extend(steps.iter().map(|step| format!("  do   {step}")));
-    lines
+
+    let mut all = Vec::new();
+    for (step, lines) in blocks {
+        all.extend(lines);
+        all.push(format!("  do   {step}"));
+    }
+    all
 }
 
 /// Upgrades the node, or joins the upgrade that runs there. Returns the files with a package's version

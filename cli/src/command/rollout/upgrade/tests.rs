@@ -256,6 +256,18 @@ fn new_release_is_refused() {
 }
 
 #[test]
+fn each_step_follows_its_own_objections() {
+    let cluster = Cluster::new();
+    cluster.offer("b", PROXMOX, &["pve-manager 10.0.0"]);
+    expect![[r#"
+        On a, c, no repository offers this release of Proxmox VE
+          do   Enable one in Proxmox VE, under Updates > Repositories.
+        On b, apt would upgrade to Proxmox VE 10
+          do   Follow Proxmox's upgrade guide for it, or disable that repository."#]]
+    .assert_eq(&cluster.refusal());
+}
+
+#[test]
 fn node_without_a_login_is_refused() {
     let cluster = Cluster::with_update();
     fs::remove_dir_all(cluster.path("c")).unwrap();
