@@ -231,7 +231,7 @@ impl<'a> Runner<'a> {
         let named = &self.options.nodes;
         if plan.state() == v1::RolloutState::Open
             && !named.is_empty()
-            && pending_nodes(&plan).any(|node| !named.contains(&node.name))
+            && !self.has_named_nodes(&plan)
         {
             let why = "one with other nodes is open; finish it, or run `quorate rollout cancel`";
             return Err(Stop::new(HELD, why));
@@ -255,6 +255,17 @@ impl<'a> Runner<'a> {
 
         let number = self.open_rollout(&plan, confirmed.clone())?;
         self.update_nodes(&plan, number, &confirmed)
+    }
+
+    /// Whether the open rollout has no other nodes left than the named ones, and lacks none that has work.
+    fn has_named_nodes(&self, rollout: &v1::Rollout) -> bool {
+        let named = &self.options.nodes;
+        let is_lacking = |node: &v1::RolloutNode| {
+            let has_work = self.options.always_reboots() || node.updates() > 0 || node.needs_reboot;
+            named.contains(&node.name) && node.state() == State::UpToDate && has_work
+        };
+        pending_nodes(rollout).all(|node| named.contains(&node.name))
+            && !rollout.nodes.iter().any(is_lacking)
     }
 
     /// Opens a rollout of the nodes that the operator has named, because only an open one has a plan for
@@ -339,10 +350,7 @@ impl<'a> Runner<'a> {
         let mut lines = describe_run(self.options, &nodes, &reboots);
         lines.extend(self.describe_removals());
         if let Some(name) = &*self.own_host.borrow() {
-            lines.push(format!(
-                "{name} hosts this command, and comes last. If the command goes down with it, run it \
-                 again afterwards."
-            ));
+            lines.push(format!("{name} hosts this command, and comes last."));
         }
 
         // A GO says what happens to guests that nobody moves, which would contradict the plan.
@@ -536,9 +544,6 @@ impl<'a> Runner<'a> {
     /// Describes the upgrade or the reboot of `node` in the rollout `number`.
     fn job(&self, number: u64, node: &NodeName, action: ActionArg) -> Job {
         let options = self.options;
-        // Without a reboot, the upgrade is the last step.
-        let can_be_last = matches!(action, ActionArg::Reboot) || !options.always_reboots();
-        let verify = options.verify.as_deref().filter(|_| can_be_last);
         Job {
             node: node.to_string(),
             action,
@@ -548,7 +553,8 @@ impl<'a> Runner<'a> {
                 true => Tolerance::Warn,
                 false => Tolerance::Go,
             },
-            verify: verify.map(|command| fill(command, node)),
+            verify: options.verify.as_ref().map(|command| fill(command, node)),
+            reboot_can_follow: matches!(action, ActionArg::Upgrade),
             is_own_host: false,
         }
     }

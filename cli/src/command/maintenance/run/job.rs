@@ -39,6 +39,8 @@ pub(in crate::command) struct Job {
     pub(in crate::command) tolerance: Tolerance,
     /// A shell command that must succeed before the maintenance ends.
     pub(in crate::command) verify: Option<String>,
+    /// Whether this is the upgrade of a rollout, which leaves `verify` to its reboot if one is due.
+    pub(in crate::command) reboot_can_follow: bool,
     /// Whether this process goes down with the node.
     pub(in crate::command) is_own_host: bool,
 }
@@ -366,6 +368,9 @@ impl Session {
         let Some(verify) = &job.verify else {
             return true;
         };
+        if job.reboot_can_follow && self.is_reboot_due(job) {
+            return true;
+        }
 
         self.progress.set_activity("--verify ran");
         let code = self.run_command("sh", &["-c", verify]);
@@ -381,6 +386,16 @@ impl Session {
             job.node
         );
         false
+    }
+
+    fn is_reboot_due(&self, job: &Job) -> bool {
+        let rollout = self.client.get_rollout(&v1::GetRolloutRequest {
+            cluster: self.cluster.clone(),
+            is_watch: true,
+            ..Default::default()
+        });
+        let mut nodes = rollout.iter().flat_map(|rollout| &rollout.nodes);
+        nodes.any(|node| node.name == job.node && node.needs_reboot)
     }
 
     /// Notes why the maintenance stays open. In a rollout, the note sends a warning and lets the next run

@@ -162,6 +162,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             None => Tolerance::Go,
         },
         verify: args.verify.clone(),
+        reboot_can_follow: false,
         is_own_host,
     };
     let mut words = args.command.iter().map(String::as_str);

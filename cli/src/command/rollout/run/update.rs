@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
-use facts::name::list::group_by_words;
+use facts::name::list::{group_by_words, listed};
 use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
@@ -13,7 +13,7 @@ use super::{
     require_finished,
 };
 use crate::command::action::ActionArg;
-use crate::command::maintenance::run::{NOT_BACK, POLL_INTERVAL, print_status};
+use crate::command::maintenance::run::{NOT_BACK, NOT_KNOWN, POLL_INTERVAL, print_status};
 use crate::command::rollout::own_host;
 use crate::command::rollout::upgrade::{self, Lists, UpgradeError};
 use crate::exit;
@@ -44,21 +44,38 @@ impl Runner<'_> {
         self.simulations
             .replace(simulations.map_err(|lines| refuse(&lines))?);
 
-        // The plan comes from the collector.
-        let begun = Instant::now();
-        while begun.elapsed() < REPORTED_WITHIN && !self.knows_updates(&self.fetch_rollout(true)?) {
-            sleep(POLL_INTERVAL);
-        }
-        Ok(())
+        self.wait_for_lists()
     }
 
-    /// Whether the collector knows which nodes have updates.
-    fn knows_updates(&self, rollout: &v1::Rollout) -> bool {
-        self.simulations.borrow().iter().all(|(name, simulation)| {
-            let node = rollout.nodes.iter().find(|node| node.name == name.as_str());
-            let has_updates = node.and_then(|node| node.updates).map(|count| count > 0);
-            has_updates == Some(simulation.package_count() > 0)
-        })
+    /// Waits until the collector, which makes the plan, knows which nodes have updates.
+    fn wait_for_lists(&self) -> Result<(), Stop> {
+        let begun = Instant::now();
+        loop {
+            let rollout = self.fetch_rollout(true)?;
+            let (mut is_current, mut overlooked) = (true, Vec::new());
+            for (name, simulation) in self.simulations.borrow().iter() {
+                let node = rollout.nodes.iter().find(|it| it.name == name.as_str());
+                let is_listed = node.and_then(|node| node.updates).map(|count| count > 0);
+                let has_updates = simulation.package_count() > 0;
+                is_current &= is_listed == Some(has_updates);
+                if has_updates && is_listed == Some(false) {
+                    overlooked.push(name.clone());
+                }
+            }
+
+            let is_late = begun.elapsed() > REPORTED_WITHIN;
+            if is_current || (is_late && overlooked.is_empty()) {
+                return Ok(());
+            }
+            if is_late {
+                let names = listed(overlooked);
+                let why = format!(
+                    "Proxmox VE does not list the updates of {names}; run `pveupdate` there"
+                );
+                return Err(Stop::new(NOT_KNOWN, why));
+            }
+            sleep(POLL_INTERVAL);
+        }
     }
 
     /// Whether the node may have to reboot, as far as that is known before its upgrade.
@@ -96,11 +113,17 @@ impl Runner<'_> {
 
         let rollout = self.fetch_rollout(true)?;
         let planned = pending_nodes(&rollout).find(|it| it.name == node.as_str());
-        match planned.filter(|_| rollout.number == number) {
-            Some(planned) if planned.needs_reboot => self.reboot(number, node, planned),
-            Some(planned) if planned.state() == State::Waiting => Ok(()),
+        match planned {
+            Some(planned) if planned.needs_reboot => {
+                self.ensure_pending(number, node)?;
+                self.reboot(number, node, planned)
+            }
+            // An earlier run has rebooted it, or the upgrade has left work undone.
+            Some(planned) if planned.state() == State::Waiting => self.leave_updates(node),
             _ => {
-                print_status(&format!("{node} is not rebooted"));
+                print_status(&format!(
+                    "{node} reports no new kernel or microcode, and is not rebooted"
+                ));
                 Ok(())
             }
         }
@@ -111,13 +134,27 @@ impl Runner<'_> {
         let job = self.job(number, node, ActionArg::Upgrade);
         self.once_allowed(number, node, &job, || {
             let Some(command) = &self.options.upgrade else {
-                // Hours can have passed, and Proxmox VE fetches new lists every night.
-                upgrade::simulate(&self.login, std::slice::from_ref(node), Lists::Keep)
-                    .map_err(|lines| refuse(&lines))?;
+                self.simulate_again(node)?;
                 return require_finished(self.session.run(&job, || self.run_apt(node))?);
             };
             require_finished(self.session.run(&job, || self.run_own(command, node))?)
         })
+    }
+
+    /// Stops unless the upgrade is still the confirmed one. Hours can have passed, and Proxmox VE fetches
+    /// new lists every night.
+    fn simulate_again(&self, node: &NodeName) -> Result<(), Stop> {
+        let now = upgrade::simulate(&self.login, std::slice::from_ref(node), Lists::Keep);
+        let now = now.map_err(|lines| refuse(&lines))?;
+        if let (Some(now), Some(confirmed)) = (now.get(node), self.simulations.borrow().get(node))
+            && now.is_within(confirmed)
+        {
+            return Ok(());
+        }
+
+        let why =
+            format!("{node} has other updates than the plan showed; run this again for a new one");
+        Err(Stop::new(UNSAFE_UPGRADE, why))
     }
 
     fn run_own(&self, command: &str, node: &NodeName) -> u8 {
@@ -188,9 +225,9 @@ impl Runner<'_> {
 
     /// Asks the node to reboot, and returns an exit code.
     fn run_reboot(&self, node: &NodeName, is_own_host: bool) -> u8 {
-        if is_own_host {
+        if is_own_host && self.evacuation.is_some() {
             print_status(&format!(
-                "this goes down with {node}; run it again afterwards, to finish"
+                "this goes down with {node}; run it again afterwards, to bring the guests back"
             ));
         }
         if let Some(command) = &self.options.reboot {

@@ -151,6 +151,15 @@ impl Simulation {
         packages.any(|name| is_kernel(name) || MICROCODE_PACKAGES.contains(&name))
     }
 
+    /// Whether this does no more than an earlier simulation, which the operator has confirmed. Other new
+    /// packages, such as Debian's fixes, change nothing in the plan.
+    pub(crate) fn is_within(&self, confirmed: &Self) -> bool {
+        let mut removals = self.removals.iter();
+        self.candidates == confirmed.candidates
+            && removals.all(|package| confirmed.removals.contains(package))
+            && (confirmed.brings_reboot() || !self.brings_reboot())
+    }
+
     /// Returns the first thing that is wrong with this node's upgrade. Each explains the later ones.
     fn objection(&self) -> Option<Objection> {
         if let Some(line) = &self.error {

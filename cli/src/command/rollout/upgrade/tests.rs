@@ -183,6 +183,17 @@ fn replaced_kernel_is_no_removal_and_brings_a_reboot() {
 }
 
 #[test]
+fn later_lists_are_within_the_plan_only_without_a_new_proxmox() {
+    let cluster = Cluster::with_update();
+    let of_a = || cluster.simulate().unwrap().remove(&name("a")).unwrap();
+    let confirmed = of_a();
+    cluster.offer("abc", "Debian trixie main", &["libold1 1:2.1"]);
+    assert!(of_a().is_within(&confirmed));
+    cluster.offer("abc", "Proxmox trixie pve-test", &["pve-manager 9.1.1"]);
+    assert!(!of_a().is_within(&confirmed));
+}
+
+#[test]
 fn repository_that_cannot_be_read_is_refused() {
     let cluster = Cluster::with_update();
     cluster.write("b", "sources/gone.list", "deb file:/nowhere trixie main\n");
