@@ -201,8 +201,7 @@ impl ChecksService {
             Ok(keeper) => keeper,
             Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
-        let declared = self.keepers.declared();
-        lookup::check_elements_exist(&keeper, declared, wanted.parts().collect()).await?;
+        lookup::check_elements_exist(&keeper, wanted.parts().collect()).await?;
 
         let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
@@ -212,7 +211,7 @@ impl ChecksService {
             } else {
                 Reuse::Recent
             };
-            node_questions::collect_fresh_answers(&keeper, declared, &wanted, reuse).await
+            node_questions::collect_fresh_answers(&keeper, &wanted, reuse).await
         };
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = match self.judging_keeper(cluster).await {
@@ -231,10 +230,9 @@ impl ChecksService {
             keeper.apply(input).await;
         }
 
-        let declared = declared.clone();
         let judge = move || {
             let (view, now) = (keeper.view(), keeper.now());
-            let verdict = basis(&view, &declared, wanted, &asker, now, fresh_answers).judge();
+            let verdict = basis(&view, wanted, &asker, now, fresh_answers).judge();
             Ok(Verdict { id, ..verdict })
         };
         run_blocking(judge).await
@@ -246,12 +244,10 @@ impl ChecksService {
         keeper: Keeper,
         look: impl FnOnce(&MaintenanceView<'_>) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
-        let declared = self.keepers.declared().clone();
         let look = move || {
             let view = keeper.view();
             look(&MaintenanceView {
                 view: &view,
-                declared: &declared,
                 now: keeper.now(),
             })
         };
@@ -288,20 +284,14 @@ impl ChecksService {
         keeper: Keeper,
         mut ask: MaintenanceRequest,
     ) -> Result<v1::MaintenanceResponse, Status> {
-        let declared = self.keepers.declared();
-        lookup::check_maintenance_request(&keeper, declared, &ask).await?;
+        lookup::check_maintenance_request(&keeper, &ask).await?;
 
         // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
         if let MaintenanceRequest::Begin(begin) = &mut ask {
-            begin.fresh_answers = node_questions::collect_fresh_answers(
-                &keeper,
-                declared,
-                &begin.request,
-                Reuse::Never,
-            )
-            .await;
+            begin.fresh_answers =
+                node_questions::collect_fresh_answers(&keeper, &begin.request, Reuse::Never).await;
         } else if matches!(ask, MaintenanceRequest::End { .. }) {
-            ceph::refresh_state(&keeper, declared, Reuse::Never).await;
+            ceph::refresh_state(&keeper, Reuse::Never).await;
         }
 
         let to_judge = ask.to_judge().cloned();
@@ -402,16 +392,14 @@ impl Checks for ChecksService {
             return Ok(Response::new(v1::PreviewResponse::default()));
         };
 
-        let fresh_answers = node_questions::ask_for_preview(&keeper, self.keepers.declared()).await;
+        let fresh_answers = node_questions::ask_for_preview(&keeper).await;
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let why_not = self.judging_keeper(&cluster).await.err();
 
-        let declared = self.keepers.declared().clone();
         let judge = move || {
             let _permit = permit;
             let preview = Preview {
                 view: &keeper.view(),
-                declared: &declared,
                 now: keeper.now(),
                 fresh_answers,
                 why_not,
@@ -517,8 +505,7 @@ impl Checks for ChecksService {
             let waiting = self
                 .with_maintenance_view(keeper.clone(), rollout::waiting_nodes)
                 .await?;
-            answers =
-                rollout::collect_plan_answers(&keeper, self.keepers.declared(), waiting).await;
+            answers = rollout::collect_plan_answers(&keeper, waiting).await;
         }
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = self.listing_keeper(&cluster).await?;
@@ -552,13 +539,12 @@ impl Checks for ChecksService {
         let keeper = self.judging_keeper(&cluster).await.map_err(|unknown| {
             Status::failed_precondition(format!("cannot test the network here: {unknown}"))
         })?;
-        let declared = self.keepers.declared().clone();
         if request.start {
             let (who, name) = (caller.name(), &cluster.name);
             tracing::info!("{who} started the network tests of the cluster {name:?}");
-            crate::cluster::network_test::start(&keeper, &declared);
+            crate::cluster::network_test::start(&keeper);
         }
-        let response = network_test::test_response(keeper, declared).await;
+        let response = network_test::test_response(keeper).await;
         response.map(Response::new)
     }
 }

@@ -10,7 +10,6 @@ use proto::v1;
 use tonic::Status;
 
 use crate::api::what_if::parse_corosync_link;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::view::ClusterView;
@@ -46,7 +45,6 @@ fn parse_action(action: i32) -> Result<Action, Status> {
 /// task.
 pub(crate) fn basis(
     view: &ClusterView,
-    declared: &Declarations,
     request: Request,
     asker: &str,
     now: Now,
@@ -67,7 +65,7 @@ pub(crate) fn basis(
         is_holder: maintenance.is_some_and(|maintenance| maintenance.grant.owner == asker),
         now,
         request,
-        thresholds: Arc::clone(&declared.thresholds),
-        site: Arc::clone(&declared.site),
+        thresholds: Arc::clone(&view.declared.thresholds),
+        site: Arc::clone(&view.declared.site),
     }
 }

@@ -9,7 +9,6 @@ use proto::v1;
 use tonic::Status;
 use views::convert::FromModel as _;
 
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::state::MaintenanceRequest;
@@ -23,15 +22,14 @@ const MAX_MATCHES: usize = 200;
 /// suggestion for the first that it lacks.
 pub(crate) async fn check_elements_exist(
     keeper: &Keeper,
-    declared: &Declarations,
     parts: Vec<Element>,
 ) -> Result<(), Status> {
-    let (view, now, declared) = (keeper.view(), keeper.now(), declared.clone());
+    let (view, now) = (keeper.view(), keeper.now());
 
     // Finding a switch needs the whole topology, so this runs on a blocking thread.
     let task = tokio::task::spawn_blocking(move || {
-        let scene = declared
-            .scene(&view.seen, now)
+        let scene = view
+            .scene(now)
             .with_maintenances(view.maintenances.as_deref());
         parts
             .iter()
@@ -46,7 +44,6 @@ pub(crate) async fn check_elements_exist(
 /// Checks that the nodes or the switch named in a maintenance request exist.
 pub(crate) async fn check_maintenance_request(
     keeper: &Keeper,
-    declared: &Declarations,
     request: &MaintenanceRequest,
 ) -> Result<(), Status> {
     let parts = match request {
@@ -61,13 +58,12 @@ pub(crate) async fn check_maintenance_request(
             asked.nodes.iter().cloned().map(Element::Node).collect()
         }
     };
-    check_elements_exist(keeper, declared, parts).await
+    check_elements_exist(keeper, parts).await
 }
 
 /// Resolves names to nodes, switches, guests, problems and so on, or searches for a partial name.
 pub(crate) fn find_things(
     view: &ClusterView,
-    declared: &Declarations,
     request: &v1::FindThingsRequest,
     now: Now,
 ) -> Result<v1::FindThingsResponse, Status> {
@@ -78,8 +74,8 @@ pub(crate) fn find_things(
         )));
     }
 
-    let scene = declared
-        .scene(&view.seen, now)
+    let scene = view
+        .scene(now)
         .with_maintenances(view.maintenances.as_deref());
     let mut index = NameIndex::of(&scene);
     let problems = view.problems.all();

@@ -19,7 +19,6 @@ use views::convert::IntoMessage;
 
 use crate::api::enrol::{check_name_length, parse_node_name};
 use crate::api::judged_verdict;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceAnswer, MaintenanceRequest};
@@ -147,7 +146,6 @@ pub(crate) fn maintenance_response(
 /// The maintenances of a cluster at one moment.
 pub(crate) struct MaintenanceView<'a> {
     pub(crate) view: &'a ClusterView,
-    pub(crate) declared: &'a Declarations,
     pub(crate) now: Now,
 }
 
@@ -178,8 +176,8 @@ impl MaintenanceView<'_> {
     }
 
     pub(crate) fn scene(&self) -> Scene<'_> {
-        self.declared
-            .scene(&self.view.seen, self.now)
+        self.view
+            .scene(self.now)
             .with_maintenances(self.view.maintenances.as_deref())
     }
 

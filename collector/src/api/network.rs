@@ -5,18 +5,16 @@ use proto::v1;
 use tonic::Status;
 use views::convert::{IntoMessage, add_missed_frames};
 
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::view::ClusterView;
 
 /// Describes the networks of one node, or of all if `node` is empty.
 pub(crate) fn network(
     view: &ClusterView,
-    declared: &Declarations,
     node: &str,
     now: Now,
 ) -> Result<v1::GetNetworkResponse, Status> {
-    let scene = declared.scene(&view.seen, now);
+    let scene = view.scene(now);
     let overview = match node {
         "" => Ok(Overview::new(&scene)),
         name => Overview::of_node(&scene, name),
@@ -31,11 +29,10 @@ pub(crate) fn network(
 /// Traces the network path from the requested source, to one destination if the request names it.
 pub(crate) fn trace_path(
     view: &ClusterView,
-    declared: &Declarations,
     wanted: &v1::GetPathRequest,
     now: Now,
 ) -> Result<v1::GetPathResponse, Status> {
-    let scene = declared.scene(&view.seen, now);
+    let scene = view.scene(now);
     let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
     let trace = Trace::new(&scene, &wanted.source, to);
     let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;

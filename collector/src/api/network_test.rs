@@ -8,15 +8,11 @@ use tonic::Status;
 use views::convert::IntoMessage;
 
 use crate::api::query::run_blocking;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::Keeper;
 
 /// Returns the progress of the network test that an operator started, and its results once it has
 /// finished.
-pub(super) async fn test_response(
-    keeper: Keeper,
-    declared: Declarations,
-) -> Result<v1::TestNetworkResponse, Status> {
+pub(super) async fn test_response(keeper: Keeper) -> Result<v1::TestNetworkResponse, Status> {
     let progress = keeper.answer_cache().tests.progress().clone();
     let response = v1::TestNetworkResponse {
         is_running: progress.is_running,
@@ -30,7 +26,7 @@ pub(super) async fn test_response(
     keeper.refresh().await;
     run_blocking(move || {
         let view = keeper.view();
-        let scene = declared.scene(&view.seen, keeper.now());
+        let scene = view.scene(keeper.now());
         let summary = network_test::summary(&scene);
         let measured = MeasuredNetwork::all(&scene);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);

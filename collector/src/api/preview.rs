@@ -11,7 +11,6 @@ use views::convert::IntoMessage as _;
 use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::api::judged_verdict::basis;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::view::ClusterView;
@@ -22,7 +21,6 @@ const NOBODY: &str = "";
 
 pub(crate) struct Preview<'a> {
     pub(crate) view: &'a ClusterView,
-    pub(crate) declared: &'a Declarations,
     pub(crate) now: Now,
     pub(crate) fresh_answers: FreshAnswers,
     /// Why this collector cannot decide. If it is set, every verdict is UNKNOWN.
@@ -51,7 +49,7 @@ impl Preview<'_> {
             });
         }
 
-        let scene = self.declared.scene(&self.view.seen, self.now);
+        let scene = self.view.scene(self.now);
         for (id, switch) in scene.world().topology().switches.clone() {
             take_downs.push(TakeDown {
                 answer: self.judge(Request {
@@ -76,7 +74,7 @@ impl Preview<'_> {
         let answers = self.fresh_answers.clone();
         let verdict = match &self.why_not {
             Some(why) => Verdict::unknown(&request, why.clone()),
-            None => basis(self.view, self.declared, request, NOBODY, self.now, answers).judge(),
+            None => basis(self.view, request, NOBODY, self.now, answers).judge(),
         };
 
         if lacks_only_ceph(&verdict) {

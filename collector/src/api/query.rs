@@ -31,7 +31,6 @@ use crate::api::problems::{pending_reset, problems};
 use crate::api::receivers::{self, ReceiverHealth, Receivers};
 use crate::api::trends::trends_response;
 use crate::api::what_if::{parse_failures, risks, what_if};
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::state::Input;
@@ -85,13 +84,12 @@ impl Query for QueryService {
         }
 
         let receivers = (self.receivers)();
-        let declared = self.keepers.declared().clone();
         let describe = move || {
             let _permit = permit;
             let mut clusters = Vec::new();
             for keeper in found {
                 let (view, now) = (keeper.view(), keeper.now());
-                clusters.push(cluster_status(&view, &declared, &receivers, &request, now));
+                clusters.push(cluster_status(&view, &receivers, &request, now));
             }
             Ok(clusters)
         };
@@ -117,10 +115,9 @@ impl Query for QueryService {
         let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         keeper.refresh().await;
 
-        let declared = self.keepers.declared().clone();
         let find = move || {
             let _permit = permit;
-            find_things(&keeper.view(), &declared, &wanted, keeper.now())
+            find_things(&keeper.view(), &wanted, keeper.now())
         };
         run_blocking(find).await.map(Response::new)
     }
@@ -159,10 +156,9 @@ impl Query for QueryService {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
-            network(&keeper.view(), &declared, &wanted.node, keeper.now())
+            network(&keeper.view(), &wanted.node, keeper.now())
         };
         run_blocking(trace).await.map(Response::new)
     }
@@ -174,10 +170,9 @@ impl Query for QueryService {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
-            trace_path(&keeper.view(), &declared, &wanted, keeper.now())
+            trace_path(&keeper.view(), &wanted, keeper.now())
         };
         run_blocking(trace).await.map(Response::new)
     }
@@ -192,10 +187,9 @@ impl Query for QueryService {
         let failures = parse_failures(&wanted.failures)?;
         keeper.apply(Input::WhatIf(failures.clone())).await;
 
-        let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
-            what_if(&keeper.view(), &declared, failures, keeper.now())
+            what_if(&keeper.view(), failures, keeper.now())
         };
         run_blocking(simulate).await.map(Response::new)
     }
@@ -219,10 +213,9 @@ impl Query for QueryService {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
-            risks(&keeper.view(), &declared, wanted.with_pairs, keeper.now())
+            risks(&keeper.view(), wanted.with_pairs, keeper.now())
         };
         run_blocking(simulate).await.map(Response::new)
     }
@@ -407,12 +400,11 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 /// Builds the current status of one cluster.
 pub(crate) fn cluster_status(
     view: &ClusterView,
-    declared: &Declarations,
     receivers: &[ReceiverHealth],
     request: &v1::GetStatusRequest,
     now: Now,
 ) -> v1::ClusterStatus {
-    let scene = declared.scene(&view.seen, now);
+    let scene = view.scene(now);
     let health = scene.health();
     let ledger_error = view.ledger_error.clone();
 

@@ -22,7 +22,6 @@ use crate::api::enrol::parse_node_name;
 use crate::api::judged_verdict::basis;
 use crate::api::maintenance::{MaintenanceView, parse_required_reason};
 use crate::api::node_questions;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::{FreshAnswers, Hang};
 use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::state::MaintenanceRequest;
@@ -88,17 +87,13 @@ pub(crate) fn waiting_nodes(known: &MaintenanceView<'_>) -> Result<Vec<NodeName>
 
 /// Runs the live checks for a rollout plan: `/etc/pve`, ssh logins, and Ceph's `ok-to-stop`
 /// for as many of `nodes` as time allows.
-pub(crate) async fn collect_plan_answers(
-    keeper: &Keeper,
-    declared: &Declarations,
-    nodes: Vec<NodeName>,
-) -> PlanAnswers {
+pub(crate) async fn collect_plan_answers(keeper: &Keeper, nodes: Vec<NodeName>) -> PlanAnswers {
     let until = Instant::now() + CEPH_WITHIN;
     let of_ceph = async {
         let mut all = BTreeMap::new();
         for node in &nodes {
             let request = upgrade_request(node);
-            let asked = ceph::ask_ok_to_stop(keeper, declared, &request, Reuse::Recent);
+            let asked = ceph::ask_ok_to_stop(keeper, &request, Reuse::Recent);
             let Ok(answers) = timeout_at(until, asked).await else {
                 break;
             };
@@ -187,15 +182,7 @@ fn judge_upgrade(known: &MaintenanceView<'_>, answers: &PlanAnswers, node: &Node
         ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
         hanging: answers.hanging.clone(),
     };
-    basis(
-        known.view,
-        known.declared,
-        upgrade_request(node),
-        "",
-        known.now,
-        fresh,
-    )
-    .judge()
+    basis(known.view, upgrade_request(node), "", known.now, fresh).judge()
 }
 
 /// Returns the reasons that keep a node from going down.

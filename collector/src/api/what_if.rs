@@ -13,19 +13,17 @@ use tonic::Status;
 use views::convert::{self, IntoMessage as _};
 use views::convert::{BadFailure, parse_failure, parse_part};
 
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::view::ClusterView;
 
 /// Predicts how the cluster reacts to the given failures.
 pub(crate) fn what_if(
     view: &ClusterView,
-    declared: &Declarations,
     failures: Vec<Failure>,
     now: Now,
 ) -> Result<v1::WhatIfResponse, Status> {
     let hypothesis = Hypothesis { failures };
-    let scene = declared.scene(&view.seen, now);
+    let scene = view.scene(now);
     let nodes = Vec::from_iter(scene.nodes());
 
     let outcome = build_simulation(&scene)?
@@ -39,11 +37,10 @@ pub(crate) fn what_if(
 /// Simulates every single failure, and every pair if requested.
 pub(crate) fn risks(
     view: &ClusterView,
-    declared: &Declarations,
     with_pairs: bool,
     now: Now,
 ) -> Result<v1::ListRisksResponse, Status> {
-    let scene = declared.scene(&view.seen, now);
+    let scene = view.scene(now);
     let nodes = Vec::from_iter(scene.nodes());
     let mut present = build_simulation(&scene)?;
     let mut forecaster = Forecaster::new(&scene, &nodes);

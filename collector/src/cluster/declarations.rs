@@ -8,7 +8,7 @@ use judge::scene::{Scene, Thresholds};
 use serde::{Deserialize, Serialize};
 
 /// The configured network layout and rule thresholds. Clones share the data.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Declarations {
     pub site: Arc<Site>,
     pub thresholds: Arc<Thresholds>,

@@ -17,7 +17,6 @@ use proto::v1::{NetworkTestStep, probe::Question};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::Keeper;
 
 const ECHO_TIMEOUT: Duration = Duration::from_secs(4);
@@ -64,7 +63,7 @@ async fn run_echo_tests(keeper: &Keeper) -> usize {
 }
 
 /// Starts all tests for a person. Does nothing while such a run is under way.
-pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
+pub(crate) fn start(keeper: &Keeper) {
     let mut progress = keeper.answer_cache().tests.progress();
     if std::mem::replace(&mut progress.is_running, true) {
         return;
@@ -74,7 +73,6 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
     let keeper = keeper.clone();
     let runner = Runner {
         keeper: keeper.clone(),
-        declared: declared.clone(),
     };
     tokio::spawn(async move {
         // A task of its own, so that even a panic ends the run.
@@ -94,7 +92,6 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
 /// have cut that node off.
 struct Runner {
     keeper: Keeper,
-    declared: Declarations,
 }
 
 impl Runner {
@@ -127,8 +124,7 @@ impl Runner {
         // The view must have what the nodes reported before their last answers.
         self.keeper.refresh().await;
         let (view, now) = (self.keeper.view(), self.keeper.now());
-        let declared = self.declared.clone();
-        let plan = spawn_blocking(move || network_test::plan(&declared.scene(&view.seen, now)));
+        let plan = spawn_blocking(move || network_test::plan(&view.scene(now)));
         let mut ports = plan.await.unwrap_or_default();
         ports.retain(|port| port.state == PortState::Ready);
         ports

@@ -20,7 +20,6 @@ use views::verdict::{COLUMNS, VerdictLayout};
 use crate::api::judged_verdict::basis;
 use crate::api::problems::problems;
 use crate::api::what_if::what_if;
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::hello::MAX_BOOTTIME_MS;
@@ -105,7 +104,7 @@ pub(crate) fn replay(
 }
 
 /// Receives each outcome, and the keeper that it comes from once that has started.
-type Report<'a> = dyn FnMut(Now, Outcome, Option<(&ClusterView, &Declarations)>) + 'a;
+type Report<'a> = dyn FnMut(Now, Outcome, Option<&ClusterView>) + 'a;
 
 fn replay_and_inspect<'a>(
     file: &mut dyn BufRead,
@@ -202,7 +201,6 @@ fn read_entry(text: &mut impl BufRead, line: u64) -> Result<Entry, ReplayError> 
 struct Replay<'a> {
     state: KeeperState,
     view: ClusterView,
-    declared: Declarations,
     now: Now,
     position: u64,
     unanswered: usize,
@@ -219,7 +217,7 @@ impl<'a> Replay<'a> {
         let version = start.version.clone();
         report(now, Outcome::Start { version }, None);
 
-        let (declared, position) = (start.declared.clone(), start.position);
+        let position = start.position;
         let mut state = KeeperState::from_recording(start, earlier, now);
         let receivers = BTreeSet::from([RECEIVER.to_owned()]);
         state.set_policy(Arc::new(Policy {
@@ -233,7 +231,6 @@ impl<'a> Replay<'a> {
         let mut replay = Self {
             state,
             view,
-            declared,
             now,
             position,
             unanswered: 0,
@@ -275,18 +272,11 @@ impl<'a> Replay<'a> {
                 fresh_answers,
             } => {
                 self.count_unanswered(&request, &fresh_answers);
-                let basis = basis(
-                    &self.view,
-                    &self.declared,
-                    request,
-                    &asker,
-                    now,
-                    fresh_answers,
-                );
+                let basis = basis(&self.view, request, &asker, now, fresh_answers);
                 self.tell_verdict(Some(basis.judge()));
             }
             Input::WhatIf(failures) => {
-                let forecast = what_if(&self.view, &self.declared, failures, now);
+                let forecast = what_if(&self.view, failures, now);
                 self.tell(Outcome::Forecast(forecast.ok().map(Box::new)));
             }
             Input::Maintenance(request) => {
@@ -308,7 +298,7 @@ impl<'a> Replay<'a> {
     /// Counts the questions that this version would ask and the recorded one did not. The check
     /// treats their answers as unknown.
     fn count_unanswered(&mut self, request: &Request, answers: &FreshAnswers) {
-        let scene = self.declared.scene(&self.view.seen, self.now);
+        let scene = self.view.scene(self.now);
         let Some(wanted) = ceph_questions(&scene, request) else {
             return;
         };
@@ -372,7 +362,7 @@ impl<'a> Replay<'a> {
     }
 
     fn tell(&mut self, outcome: Outcome) {
-        (self.report)(self.now, outcome, Some((&self.view, &self.declared)));
+        (self.report)(self.now, outcome, Some(&self.view));
     }
 }
 

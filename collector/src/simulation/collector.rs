@@ -16,7 +16,6 @@ use tokio::sync::{mpsc, watch};
 use super::faults::{Faults, ReceiverFault, Timeline};
 use super::store::{FailingStore, Log, Observation};
 use super::{CLUSTER_ID, CLUSTER_NAME, VERSION};
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::{CollectorRole, hello};
@@ -87,10 +86,6 @@ impl Collector {
             log: Log::default(),
             run: None,
         }
-    }
-
-    pub(super) fn declarations(&self) -> Declarations {
-        self.config.declarations()
     }
 
     pub(super) fn is_running(&self) -> bool {

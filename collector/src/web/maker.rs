@@ -14,7 +14,6 @@ use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
 use crate::access::permission::peer::Peer;
-use crate::cluster::declarations::Declarations;
 
 /// How long a single answer, such as one of the API, waits for the first computation of which nodes are safe to take down.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
@@ -24,7 +23,6 @@ pub(super) struct PageMaker {
     pub(super) services: PersonalServices,
     pub(super) links: Links,
     pub(super) can_act: bool,
-    pub(super) declared: Declarations,
 
     /// All clusters that the reader can see. `cluster` is the selected one, or the reason why none
     /// matches.
@@ -77,7 +75,6 @@ impl WebServer {
                 cluster: id_in_links,
             },
             can_act: reader.identity.role() == Role::Operator,
-            declared: self.outlooks.keepers().declared().clone(),
 
             clusters,
             cluster,

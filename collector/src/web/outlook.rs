@@ -126,8 +126,7 @@ impl OutlookTask {
     async fn keep_asking_nodes(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
             if let Ok(keeper) = self.checks.judging_keeper(&self.cluster).await {
-                let fresh_answers =
-                    node_questions::ask_for_preview(&keeper, self.checks.keepers.declared()).await;
+                let fresh_answers = node_questions::ask_for_preview(&keeper).await;
                 answers_sender.send_replace(Some(fresh_answers));
             } else {
                 // This collector is not in charge of the cluster now, so nothing uses these empty
@@ -181,12 +180,10 @@ impl OutlookTask {
         fresh_answers: FreshAnswers,
         why_not: Option<Unavailable>,
     ) -> VerdictOutlook {
-        let declared = self.checks.keepers.declared().clone();
         let computed_at = Instant::now();
         let outlook = run_blocking(move || {
             let preview = Preview {
                 view: &view,
-                declared: &declared,
                 now,
                 fresh_answers,
                 why_not,
@@ -194,8 +191,8 @@ impl OutlookTask {
             Ok(VerdictOutlook {
                 computed_at,
                 take_downs: preview.take_downs(),
-                risks: risks(&view, &declared, false, now),
-                network: network(&view, &declared, "", now)?,
+                risks: risks(&view, false, now),
+                network: network(&view, "", now)?,
             })
         });
         outlook.await.unwrap_or_else(VerdictOutlook::unknown)

@@ -129,7 +129,7 @@ impl PageMaker {
             return Err(Status::unavailable("the cluster's task does not run"));
         };
         let (view, now) = (sources.view(), sources.keeper.now());
-        let site = self.declared.site.clone();
+        let site = view.declared.site.clone();
         let topology =
             run_blocking(move || Ok(Topology::from_cluster(&view.seen, now, &site))).await?;
         narrow_to_problem(&mut trends, problem, &topology);

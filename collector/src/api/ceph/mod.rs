@@ -23,7 +23,6 @@ use proto::v1;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::CachedAnswers;
 use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::view::ClusterView;
@@ -58,11 +57,10 @@ pub(crate) enum Reuse {
 /// there are none.
 pub(crate) async fn ask_ok_to_stop(
     keeper: &Keeper,
-    declared: &Declarations,
     request: &Request,
     reuse: Reuse,
 ) -> Vec<CephAnswer> {
-    let Some(asking) = questions_for(keeper, declared, request).await else {
+    let Some(asking) = questions_for(keeper, request).await else {
         return Vec::new();
     };
 
@@ -90,10 +88,10 @@ pub(crate) async fn ask_ok_to_stop(
 
 /// Has two nodes report Ceph's state anew, for a decision that needs no `ok-to-stop`. If they fail,
 /// the last readings count.
-pub(crate) async fn refresh_state(keeper: &Keeper, declared: &Declarations, reuse: Reuse) {
+pub(crate) async fn refresh_state(keeper: &Keeper, reuse: Reuse) {
     // Any question brings the state.
     let all = Request::of_nodes(keeper.view().nodes.keys().cloned(), Action::Reboot);
-    if let Some(mut asking) = questions_for(keeper, declared, &all).await
+    if let Some(mut asking) = questions_for(keeper, &all).await
         && let Some(question) = asking.questions.into_iter().next()
     {
         asking.of.truncate(MAX_NODES);
@@ -102,17 +100,13 @@ pub(crate) async fn refresh_state(keeper: &Keeper, declared: &Declarations, reus
 }
 
 /// Returns the `ok-to-stop` questions that the request needs, and the nodes that can answer them.
-async fn questions_for(
-    keeper: &Keeper,
-    declared: &Declarations,
-    request: &Request,
-) -> Option<CephQuestions> {
+async fn questions_for(keeper: &Keeper, request: &Request) -> Option<CephQuestions> {
     let view = keeper.view();
     if !may_have_ceph(&view) {
         return None;
     }
-    let (now, declared, request) = (keeper.now(), declared.clone(), request.clone());
-    let asking = spawn_blocking(move || ceph_questions(&declared.scene(&view.seen, now), &request));
+    let (now, request) = (keeper.now(), request.clone());
+    let asking = spawn_blocking(move || ceph_questions(&view.scene(now), &request));
     // On failure, Ceph is not queried, and the verdict says so.
     asking.await.ok().flatten()
 }

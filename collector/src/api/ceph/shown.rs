@@ -12,7 +12,6 @@ use judge::check::{Action, CephAnswer, Request};
 use tokio::time::timeout;
 
 use super::{Reuse, ask_ok_to_stop};
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::ShownAnswers;
 use crate::cluster::keeper::handle::Keeper;
 
@@ -22,7 +21,7 @@ const KEPT_MS: u64 = 300_000;
 const ROUND_WITHIN: Duration = Duration::from_secs(3);
 
 /// Returns the answers that still hold, as of now.
-pub(crate) async fn answers(keeper: &Keeper, declared: &Declarations) -> Vec<CephAnswer> {
+pub(crate) async fn answers(keeper: &Keeper) -> Vec<CephAnswer> {
     let cache = &keeper.answer_cache().shown;
     let mut shown = cache.lock().await;
     let (state, began_ms) = (clean_state(keeper), keeper.now().mono_ms);
@@ -34,7 +33,7 @@ pub(crate) async fn answers(keeper: &Keeper, declared: &Declarations) -> Vec<Cep
         };
         if shown.state.is_some() {
             drop(shown);
-            let round = ask_about_each_node(keeper.clone(), declared.clone(), began_ms);
+            let round = ask_about_each_node(keeper.clone(), began_ms);
             let _ = timeout(ROUND_WITHIN, tokio::spawn(round)).await;
             shown = cache.lock().await;
         }
@@ -47,10 +46,10 @@ pub(crate) async fn answers(keeper: &Keeper, declared: &Declarations) -> Vec<Cep
     answers
 }
 
-async fn ask_about_each_node(keeper: Keeper, declared: Declarations, began_ms: u64) {
+async fn ask_about_each_node(keeper: Keeper, began_ms: u64) {
     for node in keeper.view().nodes.keys() {
         let request = Request::of_nodes([node.clone()], Action::Reboot);
-        let answers = ask_ok_to_stop(&keeper, &declared, &request, Reuse::Recent).await;
+        let answers = ask_ok_to_stop(&keeper, &request, Reuse::Recent).await;
 
         let mut shown = keeper.answer_cache().shown.lock().await;
         if shown.began_ms != began_ms {

@@ -182,8 +182,7 @@ impl FakeCephCluster {
     }
 
     async fn ask_with(&self, reuse: Reuse) -> Vec<CephAnswer> {
-        let mut answers =
-            ask_ok_to_stop(&self.keeper, &Declarations::default(), &request(), reuse).await;
+        let mut answers = ask_ok_to_stop(&self.keeper, &request(), reuse).await;
         answers.sort_by_key(|answer| (answer.question.what, answer.node.clone()));
         answers
     }
@@ -242,10 +241,7 @@ async fn cluster_without_ceph_is_not_queried() {
         agent(&keeper, node, absent(), Reply::Nothing).await;
     }
     let before = Instant::now();
-    assert_eq!(
-        ask_ok_to_stop(&keeper, &Declarations::default(), &request(), Reuse::Recent).await,
-        []
-    );
+    assert_eq!(ask_ok_to_stop(&keeper, &request(), Reuse::Recent).await, []);
     assert_eq!(before.elapsed(), Duration::ZERO);
 }
 
@@ -373,19 +369,18 @@ async fn maintenance_verdict_uses_only_fresh_and_complete_ceph_answers() {
 #[tokio::test(start_paused = true)]
 async fn refresh_asks_two_nodes() {
     let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
-    refresh_state(&cluster.keeper, &Declarations::default(), Reuse::Never).await;
+    refresh_state(&cluster.keeper, Reuse::Never).await;
     assert_eq!(cluster.received().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn table_keeps_answers_but_checks_ask_again() {
     let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
-    let declared = Declarations::default();
-    assert_eq!(shown::answers(&cluster.keeper, &declared).await.len(), 12);
+    assert_eq!(shown::answers(&cluster.keeper).await.len(), 12);
     assert_eq!(cluster.received().len(), 12);
 
     tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;
-    assert_eq!(shown::answers(&cluster.keeper, &declared).await.len(), 12);
+    assert_eq!(shown::answers(&cluster.keeper).await.len(), 12);
     assert!(cluster.received().is_empty());
     cluster.ask().await;
     assert_eq!(cluster.received().len(), 4);
@@ -394,6 +389,6 @@ async fn table_keeps_answers_but_checks_ask_again() {
     recovering.pgmap.as_mut().unwrap().num_pgs = Some(1);
     agent(&cluster.keeper, "pve-04", state_of(&recovering), Reply::Yes).await;
     tokio::time::sleep(Duration::from_millis(MAX_RULE_DELAY_MS)).await;
-    assert_eq!(shown::answers(&cluster.keeper, &declared).await, []);
+    assert_eq!(shown::answers(&cluster.keeper).await, []);
     assert!(cluster.received().is_empty());
 }

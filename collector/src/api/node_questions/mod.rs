@@ -15,7 +15,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::api::ceph::{self, Reuse};
-use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::{
     ETC_PVE_WITHIN, EtcPveAnswers, FreshAnswers, GuestCheck, Hang, RehearsalRound,
 };
@@ -35,14 +34,13 @@ const MAX_HANGING_LOGINS: usize = 3;
 /// tests and the guests.
 pub(crate) async fn collect_fresh_answers(
     keeper: &Keeper,
-    declared: &Declarations,
     request: &Request,
     reuse: Reuse,
 ) -> FreshAnswers {
     let ceph = async {
-        let answers = ceph::ask_ok_to_stop(keeper, declared, request, reuse).await;
+        let answers = ceph::ask_ok_to_stop(keeper, request, reuse).await;
         if answers.is_empty() {
-            ceph::refresh_state(keeper, declared, reuse).await;
+            ceph::refresh_state(keeper, reuse).await;
         }
         answers
     };
@@ -69,11 +67,8 @@ pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
 }
 
 /// Returns the answers for the verdicts of the node table.
-pub(crate) async fn ask_for_preview(keeper: &Keeper, declared: &Declarations) -> FreshAnswers {
-    let (ceph, answers) = tokio::join!(
-        ceph::shown::answers(keeper, declared),
-        ask_without_ceph(keeper)
-    );
+pub(crate) async fn ask_for_preview(keeper: &Keeper) -> FreshAnswers {
+    let (ceph, answers) = tokio::join!(ceph::shown::answers(keeper), ask_without_ceph(keeper));
     FreshAnswers { ceph, ..answers }
 }
 

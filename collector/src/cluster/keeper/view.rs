@@ -12,10 +12,12 @@ use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact};
 use judge::finding::Finding;
 use judge::maintenance::record::Maintenances;
+use judge::scene::Scene;
 
 use proto::v1;
 
-use super::CollectorRole;
+use super::{CollectorRole, Now};
+use crate::cluster::declarations::Declarations;
 use crate::cluster::rival::Claim;
 use crate::store::ledger::decision::Revision;
 
@@ -31,6 +33,7 @@ pub struct ClusterView {
     pub ledger_error: Option<String>,
     /// The nodes' facts and history, as the rules last saw them.
     pub seen: Arc<Cluster>,
+    pub declared: Declarations,
     /// The current findings of the rules.
     pub found: Arc<Vec<Finding>>,
     /// The persisted problems. While the ledger is unwritable, includes pending steps.
@@ -60,6 +63,10 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
+    pub(crate) fn scene(&self, now: Now) -> Scene<'_> {
+        self.declared.scene(&self.seen, now)
+    }
+
     /// Whether this collector gives verdicts and maintenances.
     pub fn is_authority(&self) -> bool {
         self.claim == Claim::Held

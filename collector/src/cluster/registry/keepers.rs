@@ -195,10 +195,6 @@ impl Keepers {
         }
     }
 
-    pub fn declared(&self) -> &Declarations {
-        &self.declared
-    }
-
     pub fn newest_backup(&self) -> Option<Timestamp> {
         *self.newest_backup.borrow()
     }

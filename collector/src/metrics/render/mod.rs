@@ -77,12 +77,11 @@ impl MetricsHandler {
     async fn render(&self) -> Option<String> {
         let mut reader = Arc::clone(&self.reader).lock_owned().await;
         let mut snapshot = self.snapshot().await;
-        let declared = self.sources.keepers.declared().clone();
 
         // Health is read from the published views, so the clusters' tasks do none of this work.
         // The lock is held until rendering ends, even if the client has gone.
         let written = tokio::task::spawn_blocking(move || {
-            reader.read(&mut snapshot.clusters, &declared, Instant::now());
+            reader.read(&mut snapshot.clusters, Instant::now());
             render_snapshot(&snapshot)
         });
         written.await.ok()

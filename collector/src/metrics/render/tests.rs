@@ -77,6 +77,7 @@ pub(super) fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
         nodes: nodes.map(named).collect::<BTreeMap<_, _>>(),
         ledger_error: None,
         seen: Arc::default(),
+        declared: Default::default(),
         found: Arc::default(),
         recovering: [].into(),
         unconfirmed: [].into(),

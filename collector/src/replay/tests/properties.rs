@@ -233,15 +233,13 @@ fn assert_laws_hold(paths: impl IntoIterator<Item = PathBuf>) {
         let (mut lines, mut checked) = (Vec::new(), 0);
         let mut since_ms: BTreeMap<Element, u64> = BTreeMap::new();
         replay_and_inspect(&mut file.as_slice(), &mut |now, outcome, keeper| {
-            let (Outcome::Problems(_) | Outcome::End { .. }, Some((view, declared))) =
-                (outcome, keeper)
-            else {
+            let (Outcome::Problems(_) | Outcome::End { .. }, Some(view)) = (outcome, keeper) else {
                 return;
             };
 
             // The view's own findings can be older than its facts.
-            let scene = declared
-                .scene(&view.seen, now)
+            let scene = view
+                .scene(now)
                 .with_maintenances(view.maintenances.as_deref());
             let (found, waiting) = contradictions(&scene, &rule::findings(&scene));
             lines.extend(found);

@@ -265,9 +265,8 @@ impl Story {
             keeper.refresh().await;
             (keeper.view(), keeper.now())
         });
-        let declared = collector.declarations();
-        let scene = declared
-            .scene(&view.seen, now)
+        let scene = view
+            .scene(now)
             .with_maintenances(view.maintenances.as_deref());
 
         let request = Request::of_nodes([facts::name::NodeName::new(node)?], Action::Reboot);
@@ -288,8 +287,7 @@ impl Story {
             failures: vec![failure],
         };
 
-        let declared = collector.declarations();
-        let scene = declared.scene(&view.seen, now);
+        let scene = view.scene(now);
         let nodes = Vec::from_iter(scene.nodes());
         let answer = match scene.what_if() {
             Ok(mut what_if) => match what_if.simulate(&hypothesis) {

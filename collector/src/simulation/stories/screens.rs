@@ -35,7 +35,7 @@ impl Screen {
         };
 
         Self {
-            status: cluster_status(&view, &collector.declarations(), &[], &request, now),
+            status: cluster_status(&view, &[], &request, now),
             now: Timestamp::from_millisecond(now.unix_ms).unwrap(),
         }
     }

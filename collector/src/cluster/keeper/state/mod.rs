@@ -341,6 +341,7 @@ impl KeeperState {
             nodes: self.views.clone(),
             ledger_error: self.events.write_error(now),
             seen: self.rules.cluster(),
+            declared: self.rules.declared().clone(),
             found: self.rules.findings(),
             recovering: self.rules.recovering(&problems),
             unconfirmed: self.rules.unconfirmed(),

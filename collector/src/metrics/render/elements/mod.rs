@@ -20,7 +20,6 @@ use health::topology::is_port;
 use health::world::Bond;
 
 use super::snapshot::{ClusterElements, ClusterMetrics, ElementSample, Labels};
-use crate::cluster::declarations::Declarations;
 
 /// The most names of one kind on one node. That is enough for 32 nodes with four corosync links.
 const MAX_NAMES: usize = 128;
@@ -48,12 +47,7 @@ pub(super) struct ElementReader {
 
 impl ElementReader {
     /// Fills in the elements of the clusters, in their order, until [`MAX_ELEMENTS`] is reached.
-    pub(super) fn read(
-        &mut self,
-        clusters: &mut [ClusterMetrics],
-        declared: &Declarations,
-        now: Instant,
-    ) {
+    pub(super) fn read(&mut self, clusters: &mut [ClusterMetrics], now: Instant) {
         self.last_exported.retain(|_, names| {
             names.retain(|_, last| now.duration_since(*last) < NAME_LIFETIME);
             !names.is_empty()
@@ -65,7 +59,7 @@ impl ElementReader {
                 break;
             }
 
-            let scene = declared.scene(&cluster.view.seen, cluster.now);
+            let scene = cluster.view.scene(cluster.now);
 
             let health = scene.health();
             let mut pass = ClusterPass {

@@ -57,8 +57,7 @@ impl Fixture {
             ..view("pve", &[])
         };
         let mut picture = picture(vec![view; copies]);
-        let declared = Declarations::default();
-        self.reader.read(&mut picture.clusters, &declared, self.now);
+        self.reader.read(&mut picture.clusters, self.now);
         picture
     }
 

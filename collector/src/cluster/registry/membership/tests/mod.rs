@@ -137,6 +137,7 @@ fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
             .collect(),
         ledger_error: None,
         seen: Arc::default(),
+        declared: Default::default(),
         found: Arc::default(),
         recovering: [].into(),
         unconfirmed: [].into(),
