@@ -49,8 +49,7 @@ use crate::store::trends::TrendRecorder;
 use crate::web::Web;
 
 /// The message logged after a configuration reload. Public because tests wait for it.
-pub const RELOADED: &str =
-    "reloaded receivers, routes and the heartbeat; other settings need a restart";
+pub const RELOADED: &str = "reloaded switches, dependencies, receivers, routes and the heartbeat; other settings need a restart";
 /// The message logged if shutdown gives up on saving trends. Public because tests look for it.
 pub const TRENDS_NOT_SAVED: &str = "the last minutes of history can be lost: the ledger is slow";
 
@@ -140,7 +139,7 @@ async fn run_collector(
         () = departures.run() => bail!("the task that finds removed nodes stopped"),
         _ = &mut delivery => bail!("alert delivery stopped"),
         () = watchdog.run() => bail!("the task that reports to systemd stopped"),
-        failed = reload_on_sighup(hangup, config_file, &page_url, configs_sender, &reload_failed, &systemd) => failed,
+        failed = reload_on_sighup(hangup, config_file, &keepers, &page_url, configs_sender, &reload_failed, &systemd) => failed,
         () = member => bail!("the task that holds this member's locks stopped"),
         () = page => bail!("the web server stopped"),
         () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
@@ -302,11 +301,12 @@ fn declarations(config: &Config) -> Declarations {
     declarations
 }
 
-/// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.
+/// Reloads what [`RELOADED`] names on each SIGHUP. An invalid file changes nothing.
 /// Nor does one with an unknown key: a typo must not remove a receiver that works.
 async fn reload_on_sighup(
     mut hangup: Signal,
     config_file: &ConfigArg,
+    keepers: &Keepers,
     page_url: &str,
     configs_sender: mpsc::Sender<DeliveryConfig>,
     has_failed: &watch::Sender<bool>,
@@ -316,10 +316,13 @@ async fn reload_on_sighup(
         systemd.reloading("Reloading the configuration");
         let read = config_file.read_strictly();
         has_failed.send_replace(read.is_err());
-        match read.map(|config| config.delivery_config(page_url)) {
-            Ok(delivery_config) => {
+        match read {
+            Ok(config) => {
+                keepers.set_site(declarations(&config).site).await;
                 tracing::info!("{RELOADED}");
-                configs_sender.send(delivery_config).await?;
+                configs_sender
+                    .send(config.delivery_config(page_url))
+                    .await?;
                 systemd.ready("Reloaded the configuration");
             }
             Err(error) => {

@@ -6,11 +6,18 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use facts::name::identity::ClusterId;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use health::topology::Site;
+use serde_json::json;
 
 use super::*;
+use crate::cluster::keeper::CollectorRole;
+use crate::cluster::registry::keepers::Keepers;
+use crate::store::ledger::testing::Memory;
 use crate::store::recording::anonymize::tests::anonymize;
+use crate::store::recording::{Names, Recordings};
 
 const HEALTHY: &str = include_str!("../../../crates/judge/testdata/verdicts/healthy.jsonl");
 const HANGING: &str =
@@ -231,4 +238,60 @@ fn later_start_has_the_same_conclusions() {
     assert_eq!(conclusions(&rest).unwrap(), expected);
     anonymize(&mut rest);
     assert_eq!(conclusions(&rest).unwrap(), expected);
+}
+
+#[tokio::test]
+async fn reload_reaches_all_keepers_and_their_recordings() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Recordings::open(dir.path().into());
+    let role = |_: &ClusterId| CollectorRole {
+        collector: String::new(),
+        epoch: 1,
+        member_epoch: None,
+    };
+    let keepers =
+        Keepers::new(Arc::new(Memory::default()), "0.1.0", 1, role).with_recordings(store.clone());
+    let id = |last| ClusterId::new(format!("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3{last}")).unwrap();
+    let site = json!({"switch": [{"name": "sw-a", "ports": ["*/eno1"]}]});
+    let site: Arc<Site> = serde_json::from_value(site).unwrap();
+
+    let running = keepers.keeper(&id(1)).await.unwrap();
+    keepers.set_site(Arc::clone(&site)).await;
+    running.save_recording().await;
+    running.refresh().await;
+    assert_eq!(running.view().declared.site, site);
+    let later = keepers.keeper(&id(2)).await.unwrap();
+    assert_eq!(later.view().declared.site, site);
+
+    let file = store.export(id(1), 0..=i64::MAX, Names::Real).await;
+    let mut replayed = None;
+    replay_and_inspect(&mut &*file.unwrap(), &mut |_, _, view| {
+        replayed = view.map(|view| Arc::clone(&view.declared.site));
+    })
+    .unwrap();
+    assert_eq!(replayed, Some(site));
+}
+
+#[test]
+fn verdicts_follow_a_reload_also_in_an_anonymous_copy() {
+    let lines = Vec::from_iter(HEALTHY.lines().map(|line| line.parse::<Value>().unwrap()));
+    let [start, check, end] = <[Value; 3]>::try_from(lines).unwrap();
+    let site = json!({
+        "switch": [{"name": "rack-top", "ports": ["pve-0[1-2]/eno3"]}],
+        "dependency": [{"service": "collector", "on": "pve-02"}],
+    });
+    let reload = json!({"at": start["at"], "input": {"declared": site}});
+    let mut entries = vec![start, check.clone(), reload, check, end];
+    let answers_of = |entries: &[Value]| {
+        answers(Vec::from_iter(entries.iter().map(Value::to_string)).join("\n")).unwrap()
+    };
+
+    let expected = [v1::Answer::Go, v1::Answer::NoGo];
+    assert_eq!(answers_of(&entries), expected);
+
+    anonymize(&mut entries);
+    assert_eq!(answers_of(&entries), expected);
+    let ports = &entries[2]["input"]["declared"]["switch"][0]["ports"];
+    assert_eq!(ports.as_array().unwrap().len(), 2, "{ports}");
+    assert!(!entries[2].to_string().contains("pve-0"));
 }

@@ -27,8 +27,8 @@ const FILES: [ManualFile; 2] = [
         program: "quorate-collector",
         path: "/etc/quorate/collector.toml",
         what: "configuration of Quorate's collector",
-        applies: "It is read when the collector starts. systemctl reload quorate-collector reloads receivers, routes and \
-         the heartbeat. quorate-collector check-config checks the file.",
+        applies: "It is read when the collector starts. systemctl reload quorate-collector reloads switches, dependencies, \
+         receivers, routes and the heartbeat. quorate-collector check-config checks the file.",
         example: include_str!("../../collector.toml"),
     },
 ];

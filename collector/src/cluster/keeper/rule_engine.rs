@@ -9,6 +9,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms};
+use health::topology::Site;
 use health::world::votes;
 use judge::finding::Finding;
 use judge::maintenance::record::{MaintenanceTransition, Maintenances};
@@ -111,6 +112,11 @@ impl RuleEngine {
     pub(super) fn set_departed(&mut self, departed: BTreeSet<NodeName>) {
         self.schedule.has_news |= self.cluster.monitoring.departed != departed;
         self.cluster.monitoring.departed = departed;
+    }
+
+    pub(super) fn set_site(&mut self, site: Arc<Site>) {
+        self.schedule.has_news |= self.declared.site != site;
+        self.declared.site = site;
     }
 
     pub(super) fn set_reminders(&mut self, reminders: Vec<String>) {

@@ -10,6 +10,7 @@ use alerts::alert::Policy;
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use facts::text::error_chain;
+use health::topology::Site;
 use jiff::Timestamp;
 use proto::v1;
 use tokio::sync::{Mutex, RwLock, Semaphore, watch};
@@ -21,6 +22,7 @@ use crate::access::identity::member::CollectorMember;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::ClustersWithPendingAlerts;
 use crate::cluster::keeper::handle::{ActorOptions, CollectorClock, Keeper};
+use crate::cluster::keeper::state::Input;
 use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::keeper::{CollectorRole, LEDGER_SLOW_MS};
 use crate::store::ledger::{Ledger, Snapshot};
@@ -76,7 +78,7 @@ pub struct Keepers {
     /// handles all.
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
     writer: u64,
-    declared: Declarations,
+    declared: Mutex<Declarations>,
     recordings: Option<Recordings>,
     trends: TrendRecorder,
     policy: Mutex<Arc<Policy>>,
@@ -121,7 +123,7 @@ impl Keepers {
             own: Box::new(own),
             placement: None,
             writer,
-            declared: Declarations::default(),
+            declared: Mutex::default(),
             recordings: None,
             trends: TrendRecorder::default(),
             policy: Mutex::default(),
@@ -140,6 +142,7 @@ impl Keepers {
     /// Sets what the operator declared in the configuration, such as switches and thresholds.
     #[must_use]
     pub fn declaring(self, declared: Declarations) -> Self {
+        let declared = Mutex::new(declared);
         Self { declared, ..self }
     }
 
@@ -257,7 +260,7 @@ impl Keepers {
             writer: member_epoch.map_or(self.writer, |_| RandomState::new().hash_one(self.writer)),
             alert_news: self.alert_news.clone(),
             tick_permits: Arc::clone(&self.tick_permits),
-            declared: self.declared.clone(),
+            declared: self.declared.lock().await.clone(),
             policy: Arc::clone(&*self.policy.lock().await),
             snapshot,
         };
@@ -414,6 +417,15 @@ impl Keepers {
         *self.policy.lock().await = Arc::clone(&policy);
         for keeper in keepers.values() {
             keeper.set_policy(Arc::clone(&policy)).await;
+        }
+    }
+
+    /// Replaces the declared switches and dependencies of all clusters. Locks like `set_policy`.
+    pub(crate) async fn set_site(&self, site: Arc<Site>) {
+        let keepers = self.keepers.read().await;
+        self.declared.lock().await.site = Arc::clone(&site);
+        for keeper in keepers.values() {
+            keeper.apply(Input::Declared(Arc::clone(&site))).await;
         }
     }
 

@@ -26,7 +26,7 @@ impl UnplacedServers {
     pub fn remedy(&self) -> String {
         format!(
             "List each server under its switches in collector.toml: `[[switch]]`, `name = {0:?}`, \
-             `servers = {1:?}`. Then restart the collector.",
+             `servers = {1:?}`. Then reload the collector.",
             self.switch,
             Vec::from_iter(&self.names)
         )

@@ -111,7 +111,7 @@ fn contradiction(switch: &Element, conflicts: &[Contradiction]) -> Words {
         Some(_) => {
             "Follow the cable of the port that sees another switch. If it is right, correct collector.toml."
         }
-        None => "Correct [[switch]] in collector.toml, and restart the collector.",
+        None => "Correct [[switch]] in collector.toml, and reload the collector.",
     };
     words.seen("LLDP shows another chassis").look(step)
 }

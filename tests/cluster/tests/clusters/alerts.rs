@@ -73,7 +73,7 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
     let mut rack = Rack::new(nodes, links).unwrap();
     give_cluster_id(&rack, CLUSTER_ID).unwrap();
     // Connect the collector to the first network only, because the test kills the second.
-    let mut collector = Collector::start(&mut rack, 1).unwrap();
+    let collector = Collector::start(&mut rack, 1).unwrap();
     let _agents = Agent::on_every_node(&rack, &collector).unwrap();
     rack.wait_for_cluster().unwrap();
     let init = rack.init(collector.station()).unwrap();
@@ -97,9 +97,6 @@ fn dead_switch_sends_one_alert_and_one_resolution() {
         .configure(&rack, &format!("{switch}{receivers}{route}"))
         .unwrap();
     expect_log(&collector, RELOADED);
-    // Restart the collector, because it reads the declared switches only at startup.
-    collector.end().unwrap();
-    collector.run(&rack).unwrap();
     collector.wait_for_agents(&rack, nodes).unwrap();
     std::thread::sleep(Duration::from_secs(8));
     for hook in &hooks {

@@ -11,6 +11,7 @@ use alerts::problem::{Number, Problems};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use health::cluster::{Cluster, IdentityRecords};
+use health::topology::Site;
 use health::whatif::Failure;
 use jiff::Timestamp;
 use judge::check::Request;
@@ -47,6 +48,8 @@ pub(crate) enum Input {
     Forgotten(NodeName),
     Identities(IdentityRecords),
     Reminders(Vec<String>),
+    /// The configuration was reloaded.
+    Declared(Arc<Site>),
     Opened {
         stream: StreamId,
         greeting: Box<Greeting>,
@@ -103,6 +106,10 @@ impl KeeperState {
             Input::Forgotten(node) => self.forgotten(&node),
             Input::Identities(records) => self.set_identity_records(records),
             Input::Reminders(sentences) => self.set_expiry_reminders(sentences),
+            Input::Declared(site) => {
+                self.rules.set_site(site);
+                self.has_changed = true;
+            }
             Input::Opened { stream, greeting } => self.opened(stream, &greeting, now),
             Input::Message { stream, message } => self.message(stream, *message, now),
             Input::Closed(stream) => self.closed(stream),

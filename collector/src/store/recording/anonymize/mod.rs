@@ -98,8 +98,11 @@ fn collect_nodes(value: &Value, field: &str, nodes: &mut BTreeSet<String>) {
 
 /// Spells out the nodes of a declared switch, because `rack1-*` matches no alias.
 fn expand_port_patterns(entry: &mut Value, nodes: &BTreeSet<String>) {
-    let Some(Value::Array(switches)) = entry.pointer_mut("/input/start/declared/site/switch")
-    else {
+    let path = match entry.pointer("/input/start") {
+        Some(_) => "/input/start/declared/site/switch",
+        None => "/input/declared/switch",
+    };
+    let Some(Value::Array(switches)) = entry.pointer_mut(path) else {
         return;
     };
     for switch in switches {

@@ -137,7 +137,7 @@ fn too_few(request: &Request, outcome: &Outcome, left: &Partition, are_all_there
 pub(super) fn declare(service: &str) -> String {
     format!(
         "Say where it runs in collector.toml: `[[dependency]]`, `service = \"{service}\"`, and \
-         `on = \"external\"`, `\"guest ID\"` or a node. Then restart the collector."
+         `on = \"external\"`, `\"guest ID\"` or a node. Then reload the collector."
     )
 }
 

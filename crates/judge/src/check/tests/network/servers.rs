@@ -36,9 +36,9 @@ fn unknown_switch_of_a_server_warns() {
     }
     expect![[r#"
         storage nas: 3 guests might lose storage: storage nas (10.40.0.200) might be plugged only into switch sw-a
-        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then restart the collector.
+        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then reload the collector.
         gateway 10.10.0.254: pve-01..03 might lose the gateway: the gateway (10.10.0.254) might be plugged only into switch sw-a
-        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then restart the collector."#]].assert_eq(&lines.join("\n"));
+        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then reload the collector."#]].assert_eq(&lines.join("\n"));
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 }
 
