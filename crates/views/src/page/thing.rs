@@ -17,7 +17,7 @@ use crate::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use crate::verdict::VerdictLayout;
 
 #[derive(Debug, Template)]
-#[template(path = "thing.html", blocks = ["health", "lists", "answer", "history"])]
+#[template(path = "thing.html", blocks = ["health", "answer", "lists", "history"])]
 pub struct ElementPage<'a> {
     pub context: PageContext<'a>,
     pub overview: &'a Overview,
@@ -43,8 +43,8 @@ impl Page for ElementPage<'_> {
     fn regions(&self) -> Vec<Region> {
         vec![
             Region::new("health", &self.as_health()),
-            Region::new("lists", &self.as_lists()),
             Region::new("answer", &self.as_answer()),
+            Region::new("lists", &self.as_lists()),
             Region::new("history", &self.as_history()),
         ]
     }
@@ -53,13 +53,6 @@ impl Page for ElementPage<'_> {
 impl ElementPage<'_> {
     fn item_html(&self, item: &Item) -> Html {
         Clicks::Open(self.context.links).item_html(item)
-    }
-
-    fn safety_question(take_down: &TakeDown) -> &'static str {
-        match take_down.target {
-            TakeDownTarget::Node(_) => "Safe to reboot?",
-            TakeDownTarget::Switch { .. } => "Safe to take down?",
-        }
     }
 
     /// Whether a maintenance can begin without an override.
