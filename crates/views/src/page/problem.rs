@@ -58,8 +58,12 @@ const MAX_LINES: usize = 400;
 const MAX_GUESTS: usize = 8;
 
 impl ProblemPage<'_> {
+    fn needs_fix(&self) -> bool {
+        self.problem.closed_unix_ms.is_none() && !causes::is_maintenance(self.problem)
+    }
+
     fn can_act(&self) -> bool {
-        self.context.can_act && self.problem.closed_unix_ms.is_none()
+        self.context.can_act && self.needs_fix()
     }
 
     fn symbol(&self) -> Symbol {

@@ -209,3 +209,22 @@ fn advice_links_its_source_and_is_no_problem() {
     assert!(words.contains("Ceph has only 1 monitor"), "{words}");
     assert!(words.contains("Nothing is wrong"), "{words}");
 }
+
+#[test]
+fn planned_maintenance_is_nothing_to_fix_or_mute() {
+    let mut sample = sample("healthy");
+    for (severity, is_planned) in [(v1::Severity::Info, true), (v1::Severity::Warning, false)] {
+        sample.status.problems = vec![v1::Problem {
+            number: 1,
+            rule: judge::rule::names::NODE_IN_MAINTENANCE.name.to_owned(),
+            severity: severity.into(),
+            is_found: true,
+            ..v1::Problem::default()
+        }];
+
+        let page = html(&sample, "/problems/1");
+        assert_eq!(page.contains(r#""fix-head" hidden"#), is_planned);
+        assert_eq!(page.contains(">Mute<"), !is_planned);
+        assert_eq!(html(&sample, "").contains(">Mute<"), !is_planned);
+    }
+}
