@@ -87,6 +87,7 @@ impl ColumnKind {
         match self {
             Self::Corosync => Some("Corosync: each link, and the latency"),
             Self::Storage => Some("Storage link: speed and MTU"),
+            Self::Reboot => Some("Safe to reboot: only quorate check also tries ssh logins"),
             _ => None,
         }
     }
