@@ -11,7 +11,7 @@ pub mod fleet;
 pub(crate) mod health;
 pub(crate) mod history;
 pub(crate) mod judged_verdict;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod maintenance;
 pub(crate) mod network;
 mod network_test;

@@ -28,7 +28,9 @@ use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
 use super::trends::TrendsCache;
+use crate::api::lookup::find_things;
 use crate::api::problems::pending_reset;
+use crate::api::query::run_blocking;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
 const FULL_CHECK_LIFETIME: Duration = Duration::from_secs(25);
@@ -317,12 +319,11 @@ impl PageMaker {
         let history = self.fetch_history(request).await.unwrap_or_default();
 
         Ok(to_rendered_page(&ElementPage {
-            context: self.context(),
-            overview: status.overview(),
-            details,
             take_down: Some(&take_down),
-            forecast: None,
             history: &history,
+            ..self
+                .element_page(&status, details, format!("node:{name}"))
+                .await
         }))
     }
 
@@ -341,12 +342,10 @@ impl PageMaker {
             .unwrap_or_default();
 
         Ok(to_rendered_page(&ElementPage {
-            context: self.context(),
-            overview,
-            details,
-            take_down: None,
             forecast: outcome.guests.iter().find(|guest| guest.id == id),
-            history: &[],
+            ..self
+                .element_page(&status, details, format!("guest:{id}"))
+                .await
         }))
     }
 
@@ -365,13 +364,42 @@ impl PageMaker {
         let take_down = self.take_down_verdict(target, cache).await;
 
         Ok(to_rendered_page(&ElementPage {
-            context: self.context(),
-            overview,
-            details,
             take_down: Some(&take_down),
+            ..self
+                .element_page(&status, details, format!("switch:{}", switch.id))
+                .await
+        }))
+    }
+
+    /// Returns what the pages of nodes, guests and switches have in common.
+    async fn element_page<'a>(
+        &'a self,
+        status: &'a v1::ClusterStatus,
+        details: Details<'a>,
+        name: String,
+    ) -> ElementPage<'a> {
+        ElementPage {
+            context: self.context(),
+            status,
+            details,
+            problem_numbers: self.problems_about(name).await.unwrap_or_default(),
+            take_down: None,
             forecast: None,
             history: &[],
-        }))
+        }
+    }
+
+    /// Looks up a thing's problems. The service would also make the keeper run its rules, for every
+    /// update of every open page.
+    async fn problems_about(&self, name: String) -> Option<Vec<u64>> {
+        let sources = self.sources.as_ref()?;
+        let (view, now) = (sources.view(), sources.keeper.now());
+        let request = v1::FindThingsRequest {
+            names: vec![name],
+            ..v1::FindThingsRequest::default()
+        };
+        let found = run_blocking(move || find_things(&view, &request, now)).await;
+        Some(found.ok()?.things.pop()?.problems)
     }
 
     /// Returns the shared verdict, or a full one if that needs an answer from Ceph.

@@ -16,7 +16,7 @@ use judge::report::why::{Line, Question};
 use proto::fact::ReadFact;
 use proto::v1;
 use views::convert::HasText;
-use views::layout::causes::is_weak_point;
+use views::layout::causes::{is_failure, is_weak_point};
 
 use super::Args;
 use crate::client::{Client, ClientError, HistoryUpdate};
@@ -179,7 +179,7 @@ fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, Str
 /// Adds a line for each fault among the problems, oldest first.
 fn add_problem_lines(records: &mut Records, is_verbose: bool) {
     let mut listed = Vec::from_iter(&records.problems);
-    listed.retain(|problem| problem.severity() != v1::Severity::Info && !is_weak_point(problem));
+    listed.retain(|problem| is_failure(problem));
     listed.sort_by_key(|problem| began_unix_ms(problem));
 
     if !is_verbose && listed.len() > MAX_PROBLEMS {

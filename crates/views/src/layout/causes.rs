@@ -14,6 +14,11 @@ pub fn is_weak_point(problem: &Problem) -> bool {
     rule::named(&problem.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
 }
 
+/// Whether the problem is a failure worth listing in the past of a node, guest or cluster.
+pub fn is_failure(problem: &Problem) -> bool {
+    problem.severity() != Severity::Info && !is_weak_point(problem)
+}
+
 /// Whether the problem only records a maintenance that went as planned.
 pub(crate) fn is_maintenance(problem: &Problem) -> bool {
     let rules = [NODE_IN_MAINTENANCE.name, SWITCH_IN_MAINTENANCE.name];

@@ -1,27 +1,35 @@
 //! The page of one node, guest or switch. It starts with its health.
 
+use std::cmp::Reverse;
+
 use askama::Template;
 use facts::shell;
 use facts::text::shell_command::ShellCommand;
 use proto::v1::failure::Part;
-use proto::v1::{Answer, GuestForecast, HistoryEntry, Overview};
+use proto::v1::{Answer, ClusterStatus, GuestForecast, HistoryEntry, Problem};
 
 use crate::convert::HasText;
 use crate::html::failure;
 use crate::html::parts::{self, Html, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::layout::causes;
 use crate::layout::details::Details;
 use crate::layout::item::Item;
 use crate::layout::node_table::{self, Clicks};
 use crate::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use crate::verdict::VerdictLayout;
 
+const MAX_PAST_PROBLEMS: usize = 10;
+
 #[derive(Debug, Template)]
-#[template(path = "thing.html", blocks = ["health", "answer", "lists", "history"])]
+#[template(path = "thing.html", blocks = ["health", "answer", "lists", "past", "history"])]
 pub struct ElementPage<'a> {
     pub context: PageContext<'a>,
-    pub overview: &'a Overview,
+    /// The cluster's status, with its overview and its closed problems.
+    pub status: &'a ClusterStatus,
     pub details: Details<'a>,
+    /// The problems that ever concerned it, from the same lookup as in `quorate why THING`.
+    pub problem_numbers: Vec<u64>,
     /// Whether a node or switch is safe to take down. This includes Ceph's answer, which is fetched
     /// only when a person opens this page.
     pub take_down: Option<&'a TakeDown>,
@@ -45,6 +53,7 @@ impl Page for ElementPage<'_> {
             Region::new("health", &self.as_health()),
             Region::new("answer", &self.as_answer()),
             Region::new("lists", &self.as_lists()),
+            Region::new("past", &self.as_past()),
             Region::new("history", &self.as_history()),
         ]
     }
@@ -53,6 +62,18 @@ impl Page for ElementPage<'_> {
 impl ElementPage<'_> {
     fn item_html(&self, item: &Item) -> Html {
         Clicks::Open(self.context.links).item_html(item)
+    }
+
+    /// Returns the failures that are over, the last to end first.
+    fn past_problems(&self) -> Vec<&Problem> {
+        let mut past = Vec::from_iter(&self.status.problems);
+        past.retain(|problem| {
+            problem.closed_unix_ms.is_some()
+                && causes::is_failure(problem)
+                && self.problem_numbers.contains(&problem.number)
+        });
+        past.sort_by_key(|problem| Reverse(problem.closed_unix_ms));
+        past
     }
 
     /// Whether a maintenance can begin without an override.
@@ -64,7 +85,9 @@ impl ElementPage<'_> {
     fn what_if_url(&self) -> Option<String> {
         let part = match self.take_down.map(|take_down| &take_down.target) {
             Some(TakeDownTarget::Node(name)) => Part::Node(name.clone()),
-            Some(TakeDownTarget::Switch { id, .. }) => failure::switch_part(id, self.overview),
+            Some(TakeDownTarget::Switch { id, .. }) => {
+                failure::switch_part(id, self.status.overview())
+            }
             None => Part::Node(self.forecast?.node.clone()),
         };
         Some(self.context.links.what_if(&[part.into()]))
@@ -81,7 +104,7 @@ impl ElementPage<'_> {
             TakeDownTarget::Switch { id, .. } => {
                 shell!(
                     "quorate check {}",
-                    failure::switch_name_or_id(id, self.overview)
+                    failure::switch_name_or_id(id, self.status.overview())
                 )
             }
         }

@@ -294,8 +294,9 @@ fn show(fixture: &ClusterFixture) -> Shown {
     for node in &status.nodes {
         let page = ElementPage {
             context,
-            overview: status.overview(),
+            status,
             details: Details::of_node(status, &node.node).unwrap(),
+            problem_numbers: Vec::new(),
             take_down: None,
             forecast: None,
             history: &[],

@@ -178,8 +178,9 @@ impl Gallery<'_> {
 
         let page = ElementPage {
             context: self.context,
-            overview: sample.status.overview(),
+            status: &sample.status,
             details: details.unwrap(),
+            problem_numbers: sample.status.problems.iter().map(|it| it.number).collect(),
             take_down: take_down.as_ref(),
             forecast: None,
             history: &sample.history,
@@ -331,6 +332,46 @@ fn node_page_lists_problems_that_affect_the_node() {
     };
     assert!(shows_it("/node/pve-02"));
     assert!(!shows_it("/node/pve-01"));
+}
+
+#[test]
+fn past_has_only_the_own_failures_that_are_over() {
+    use v1::Severity::{Info, Warning};
+
+    let mut sample = sample::healthy("three", &sample::numbered(3));
+    let problems = [
+        (1, "older", Warning, Some(10)),
+        (2, "newer", Warning, Some(20)),
+        (3, "harmless", Info, Some(30)),
+        (4, "still open", Warning, None),
+        (5, "elsewhere", Warning, Some(40)),
+    ];
+    for (number, headline, severity, closed_unix_ms) in problems {
+        sample.status.problems.push(v1::Problem {
+            number,
+            headline: headline.to_owned(),
+            severity: severity.into(),
+            closed_unix_ms,
+            ..v1::Problem::default()
+        });
+    }
+
+    let page = ElementPage {
+        context: PageContext {
+            links: &Links::default(),
+            now: sample::now(),
+            can_act: false,
+        },
+        status: &sample.status,
+        details: Details::of_node(&sample.status, "pve-01").unwrap(),
+        problem_numbers: vec![1, 2, 3, 4],
+        take_down: None,
+        forecast: None,
+        history: &[],
+    };
+    let past = page.as_past().to_string();
+    let links = past.split("/problems/").skip(1).map(|rest| &rest[..1]);
+    assert_eq!(Vec::from_iter(links), ["2", "1"], "{past}");
 }
 
 #[test]
