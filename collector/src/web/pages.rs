@@ -1,8 +1,10 @@
 //! Builds each page from gRPC responses and the precomputed answers of what is safe to take down.
 
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
+use health::cluster::FreshNode;
 use jiff::Timestamp;
 use judge::rule;
 use proto::v1;
@@ -321,6 +323,7 @@ impl PageMaker {
         Ok(to_rendered_page(&ElementPage {
             take_down: Some(&take_down),
             history: &history,
+            proxmox_host: self.proxmox_host(name),
             ..self
                 .element_page(&status, details, format!("node:{name}"))
                 .await
@@ -343,6 +346,7 @@ impl PageMaker {
 
         Ok(to_rendered_page(&ElementPage {
             forecast: outcome.guests.iter().find(|guest| guest.id == id),
+            proxmox_host: self.proxmox_host(&node.name),
             ..self
                 .element_page(&status, details, format!("guest:{id}"))
                 .await
@@ -383,10 +387,20 @@ impl PageMaker {
             status,
             details,
             problem_numbers: self.problems_about(name).await.unwrap_or_default(),
+            proxmox_host: None,
             take_down: None,
             forecast: None,
             history: &[],
         }
+    }
+
+    /// Returns the node's address, or another's if it does not report: each shows the whole cluster.
+    fn proxmox_host(&self, name: &str) -> Option<IpAddr> {
+        let sources = self.sources.as_ref()?;
+        let view = sources.view();
+        let mut nodes = Vec::from_iter(view.seen.fresh(sources.keeper.now()));
+        nodes.sort_by_key(|node| node.name().as_str() != name);
+        nodes.iter().find_map(FreshNode::management_address)
     }
 
     /// Looks up a thing's problems. The service would also make the keeper run its rules, for every

@@ -253,6 +253,12 @@ impl<'a> FreshNode<'a> {
         &self.node.name
     }
 
+    /// Returns the address that the node's name resolves to, at which Proxmox VE reaches it.
+    pub fn management_address(&self) -> Option<std::net::IpAddr> {
+        let mut members = self.members()?.nodes.iter();
+        members.find(|member| member.name == *self.name())?.ip
+    }
+
     pub fn is_booting(&self) -> bool {
         self.power()
             .is_some_and(|power| power.state == PowerState::Booting)

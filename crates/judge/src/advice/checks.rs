@@ -441,9 +441,7 @@ pub(super) fn node_addresses_are_static(setup: &Setup<'_>) -> Option<Outcome> {
 
 /// Whether the node's cluster address is static in its network files. `None` if they do not tell.
 fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
-    let mut members = node.members()?.nodes.iter();
-    let address = members.find(|member| member.name == *node.name())?.ip?;
-
+    let address = node.management_address()?;
     let files = node.interfaces()?.current.as_ref()?;
     let mut configured = files.interfaces.iter();
     if configured.any(|interface| interface.addresses.contains(&address)) {

@@ -1,5 +1,7 @@
 //! Builds all URLs. The pages can be served below any path, so no other module writes a URL.
 
+use std::net::{IpAddr, SocketAddr};
+
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::v1::Failure;
 
@@ -14,6 +16,9 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b':');
 const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/');
+const ESCAPED_IN_FRAGMENT: &AsciiSet = &ESCAPED.add(b':');
+
+const PROXMOX_PORT: u16 = 8006;
 
 /// The URLs of one cluster's pages.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -174,6 +179,14 @@ pub(crate) fn with_range(page: &str, range: &str) -> String {
     format!("{page}{sign}range={range}")
 }
 
+/// The URL of a resource such as `qemu/101` in Proxmox VE's own interface. The fragment is that of
+/// `encodeHToken` in `www/manager6/StateProvider.js` (pve-manager 9.3.1).
+pub(crate) fn proxmox(host: IpAddr, resource: &str) -> String {
+    let host = SocketAddr::new(host, PROXMOX_PORT);
+    let resource = utf8_percent_encode(resource, ESCAPED_IN_FRAGMENT);
+    format!("https://{host}/#v1:0:={resource}")
+}
+
 fn join_path(folder: &str, name: &str) -> String {
     format!("{folder}/{}", utf8_percent_encode(name, ESCAPED))
 }
@@ -196,5 +209,13 @@ mod tests {
         assert_eq!(links.what_if(&down), address);
         let other = links.of_cluster("lab 2");
         assert_eq!(other.network(), "/quorate/network?cluster=lab%202");
+    }
+
+    #[test]
+    fn proxmox_link_has_only_an_address_and_one_resource() {
+        assert_eq!(
+            proxmox("2001:db8::1".parse().unwrap(), "node/a:5\"><"),
+            "https://[2001:db8::1]:8006/#v1:0:=node%2Fa%3A5%22%3E%3C"
+        );
     }
 }

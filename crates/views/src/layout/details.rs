@@ -23,6 +23,8 @@ const SKEW_SHOWN_MS: u64 = 100;
 pub struct Details<'a> {
     /// `pve-03`, `VM 402 "db"` or `switch sw-a`.
     pub name: String,
+    /// Its id in Proxmox VE, such as `qemu/402`.
+    pub(crate) resource: Option<String>,
     pub state: Item,
     /// Short facts for one line, such as `reported just now`.
     pub facts: Vec<Item>,
@@ -41,6 +43,7 @@ impl<'a> Details<'a> {
 
         Some(Self {
             name: name.to_owned(),
+            resource: Some(format!("node/{name}")),
             state: Item::state(Symbol::of_state(node.state())),
             facts: agent_facts(agent).into_iter().map(Item::plain).collect(),
             remarks: if problems.is_empty() {
@@ -80,8 +83,10 @@ impl<'a> Details<'a> {
         }
 
         let used = node.needs.iter().filter(|need| need.guests.contains(&id));
+        let kind = if guest.is_container { "lxc" } else { "qemu" };
         Some(Self {
             name: guest.to_string(),
+            resource: Some(format!("{kind}/{id}")),
             state,
             facts,
             remarks: &[],
@@ -130,6 +135,7 @@ impl<'a> Details<'a> {
         });
         Some(Self {
             name: format!("switch {}", switch.name),
+            resource: None,
             state: Item::state(Symbol::of_state(switch.state())),
             facts,
             remarks: &[],

@@ -1,6 +1,7 @@
 //! The page of one node, guest or switch. It starts with its health.
 
 use std::cmp::Reverse;
+use std::net::IpAddr;
 
 use askama::Template;
 use facts::shell;
@@ -9,9 +10,9 @@ use proto::v1::failure::Part;
 use proto::v1::{Answer, ClusterStatus, GuestForecast, HistoryEntry, Problem};
 
 use crate::convert::HasText;
-use crate::html::failure;
 use crate::html::parts::{self, Html, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::html::{failure, links};
 use crate::layout::causes;
 use crate::layout::details::Details;
 use crate::layout::item::Item;
@@ -30,6 +31,8 @@ pub struct ElementPage<'a> {
     pub details: Details<'a>,
     /// The problems that ever concerned it, from the same lookup as in `quorate why THING`.
     pub problem_numbers: Vec<u64>,
+    /// A node that serves Proxmox VE's own interface.
+    pub proxmox_host: Option<IpAddr>,
     /// Whether a node or switch is safe to take down. This includes Ceph's answer, which is fetched
     /// only when a person opens this page.
     pub take_down: Option<&'a TakeDown>,
@@ -91,6 +94,11 @@ impl ElementPage<'_> {
             None => Part::Node(self.forecast?.node.clone()),
         };
         Some(self.context.links.what_if(&[part.into()]))
+    }
+
+    fn proxmox_url(&self) -> Option<String> {
+        let resource = self.details.resource.as_ref()?;
+        Some(links::proxmox(self.proxmox_host?, resource))
     }
 
     fn maintenance_url(&self, take_down: &TakeDown) -> String {

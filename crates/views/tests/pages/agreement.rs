@@ -297,6 +297,7 @@ fn show(fixture: &ClusterFixture) -> Shown {
             status,
             details: Details::of_node(status, &node.node).unwrap(),
             problem_numbers: Vec::new(),
+            proxmox_host: None,
             take_down: None,
             forecast: None,
             history: &[],

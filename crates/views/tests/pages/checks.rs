@@ -33,10 +33,11 @@ pub(crate) fn check(name: &str, html: &str, base: &str) {
             }
             if ["href", "src", "action"].contains(&key) {
                 let is_own = value.starts_with(base) || value.starts_with('#');
-                let is_manual = element == "a"
-                    && value.starts_with(judge::advice::MANUAL)
+                let is_proxmox = element == "a"
+                    && (value.starts_with(judge::advice::MANUAL)
+                        || value.starts_with("https://192.0.2.1:8006/#"))
                     && tag.contains(r#"rel="noreferrer""#);
-                assert!(is_own || is_manual, "{name}: <{tag}> leads away");
+                assert!(is_own || is_proxmox, "{name}: <{tag}> leads away");
             }
         }
         assert!(element != "style", "{name}: styles in the page");

@@ -228,3 +228,22 @@ fn planned_maintenance_is_nothing_to_fix_or_mute() {
         assert_eq!(html(&sample, "").contains(">Mute<"), !is_planned);
     }
 }
+
+#[test]
+fn nodes_and_guests_link_to_proxmox() {
+    let mut sample = sample("healthy");
+    let nodes = &mut sample.status.overview.as_mut().unwrap().nodes;
+    nodes[0].guests[0].is_container = false;
+    nodes[1].guests[0].is_container = true;
+    let (vm, container) = (nodes[0].guests[0].id, nodes[1].guests[0].id);
+
+    for (page, resource) in [
+        ("/node/pve-01".to_owned(), "node%2Fpve-01".to_owned()),
+        (format!("/guest/{vm}"), format!("qemu%2F{vm}")),
+        (format!("/guest/{container}"), format!("lxc%2F{container}")),
+    ] {
+        let link = format!(r#"href="https://192.0.2.1:8006/#v1:0:={resource}""#);
+        assert!(html(&sample, &page).contains(&link), "{page}");
+    }
+    assert!(!html(&sample, "/switch/sw-a").contains(":8006"));
+}

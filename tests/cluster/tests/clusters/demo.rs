@@ -41,6 +41,9 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
     browser.wait_for("a clear page", is_clear).unwrap();
     let last_known = ["Last known state", "sw-a", "was up"];
     read(&cluster, &browser, "/node/pve-05", "ports", &last_known);
+    // The node is off, so another one has to show it.
+    let link = "document.querySelector('#health a[href$=\"=node%2Fpve-05\"]').hostname";
+    assert_eq!(browser.value(link).unwrap(), "10.10.0.11");
     read(&cluster, &browser, "/node/pve-01", "answer", &["NO-GO"]);
     let button = browser.value("document.querySelector('#answer .button')");
     assert_eq!(button.unwrap(), Value::Null);
@@ -93,6 +96,7 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
         "entries",
         &["resolved: switch sw-b is back"],
     );
+    read(&cluster, &browser, "/node/pve-01", "past", &["sw-b"]);
 }
 
 #[test]
