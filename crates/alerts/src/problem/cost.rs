@@ -32,6 +32,9 @@ pub struct Cost {
     pub nodes: BTreeMap<NodeName, NodeRestart>,
     /// By name, such as `VM 102 "db"`.
     pub guests: BTreeMap<String, Downtime>,
+    /// The same guests by id, so that the past of each has this outage.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub guest_ids: BTreeSet<u32>,
 }
 
 /// How a node came to boot again without an orderly shutdown being seen.
@@ -88,6 +91,7 @@ impl Cost {
             };
             self.guests.insert(guest.clone(), sum);
         }
+        self.guest_ids.extend(&later.guest_ids);
     }
 
     /// Adds the cost that another finding observed at the same time, without counting a guest's
@@ -273,6 +277,7 @@ impl CostWatch {
             if nodes.contains(name) && absence.booted_unix_ms >= Some(since_unix_ms) {
                 cost.nodes.insert(name.clone(), absence.restart);
                 cost.guests.extend(absence.guests.values().cloned());
+                cost.guest_ids.extend(absence.guests.keys());
             }
         }
         cost
@@ -499,6 +504,11 @@ mod tests {
             "pve-02 was reset; VM 102 was down for 2 min; VM 101 has not been seen running since"
         ]]
         .assert_eq(&watched.cost());
+
+        let cost = watched
+            .watch
+            .restart_cost_since(&[&name("pve-02")].into(), 0);
+        assert_eq!(cost.guest_ids, [101, 102].into());
     }
 
     #[test]

@@ -203,6 +203,10 @@ impl<'a> Problem<'a> {
             let hurt = touched.guests.iter().map(|hurt| hurt.guest.id);
             let troubled = touched.troubled_guests.iter().copied();
             elements.extend(hurt.chain(troubled).map(Element::Guest));
+
+            // HA can restart a guest before its node counts as down, so that no finding names it.
+            let down = record.impact_since(i64::MIN).cost.guest_ids;
+            elements.extend(down.into_iter().map(Element::Guest));
         }
         elements
     }

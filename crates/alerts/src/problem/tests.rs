@@ -444,6 +444,23 @@ fn problem_keeps_what_it_touched_for_a_moment() {
     );
 }
 
+#[test]
+fn problem_touches_the_guests_that_it_cost() {
+    let mut watched = Watched::healthy();
+    watched.found_for_s(5, &[switch_and_bonds().0.ends_with(Element::Cluster)]);
+    watched.found_for_s(120, &[]);
+
+    let mut restored = Problems::default();
+    for mut transition in watched.written {
+        if let ProblemStep::Closed { impact, .. } = &mut transition.step {
+            impact.cost.guest_ids.insert(501);
+        }
+        restored.apply(&transition);
+    }
+    let touched = restored.problem(1).unwrap().touched();
+    assert!(touched.contains(&Element::Guest(501)));
+}
+
 /// Generates findings about guests, with random cause-and-effect relations between them.
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
