@@ -167,11 +167,7 @@ impl Runner<'_> {
         let limit = Duration::from_secs(self.options.planned_s.into());
         match upgrade::install(&self.login, node, limit) {
             Ok(kept) => {
-                for file in kept {
-                    print_status(&format!(
-                        "{node} keeps a file that you have edited; compare it with {file}"
-                    ));
-                }
+                print_kept(node, &kept);
                 0
             }
             Err(error) => {
@@ -184,14 +180,20 @@ impl Runner<'_> {
     /// Waits for an upgrade that an earlier run has started. A node looks healthy while apt only
     /// downloads, so its maintenance would end too early. A failed upgrade is repeated later.
     pub(super) fn wait_for_earlier_upgrade(&self, node: &NodeName) -> Result<(), Stop> {
+        if !self.options.uses_apt() {
+            return Ok(());
+        }
+
         let limit = Duration::from_secs(self.options.planned_s.into());
-        if self.options.uses_apt()
-            && let Err(error @ UpgradeError::Unfinished) = upgrade::wait(&self.login, node, limit)
-        {
-            return Err(Stop::new(
-                NOT_BACK,
-                format!("the upgrade of {node}: {error}"),
-            ));
+        match upgrade::wait(&self.login, node, limit) {
+            Ok(kept) => print_kept(node, &kept),
+            Err(error @ UpgradeError::Unfinished) => {
+                return Err(Stop::new(
+                    NOT_BACK,
+                    format!("the upgrade of {node}: {error}"),
+                ));
+            }
+            Err(UpgradeError::Start(_) | UpgradeError::Failed(_)) => {}
         }
         Ok(())
     }
@@ -253,6 +255,14 @@ impl Runner<'_> {
             self.change_rollout(v1::RolloutChange::Skip, vec![name.to_string()], why)?;
         }
         Ok(())
+    }
+}
+
+fn print_kept(node: &NodeName, files: &[String]) {
+    for file in files {
+        print_status(&format!(
+            "{node} keeps a file that you have edited; compare it with {file}"
+        ));
     }
 }
 
