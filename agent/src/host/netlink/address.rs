@@ -35,7 +35,7 @@ impl AddressDump {
             (message.first_chunk(), message.get(4..8).map(parse_u32))
         else {
             self.unread
-                .add("an address message is too short".to_owned());
+                .add("an address message is too short");
             return;
         };
 

@@ -91,7 +91,7 @@ impl PortTable {
             message.get(HEADER_BYTES..),
         ) else {
             self.unread
-                .add("a message on a learnt address is too short".to_owned());
+                .add("a message on a learnt address is too short");
             return None;
         };
 

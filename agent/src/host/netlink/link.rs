@@ -87,7 +87,7 @@ impl LinkDump {
     pub(super) fn add_message(&mut self, message: &[u8]) {
         let Some((header, attributes)) = LinkHeader::parse(message) else {
             self.unread
-                .add("a message on an interface is too short".to_owned());
+                .add("a message on an interface is too short");
             return;
         };
         let index = header.index;

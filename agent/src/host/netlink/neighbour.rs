@@ -36,7 +36,7 @@ impl NeighbourDump {
             message.get(HEADER_BYTES..),
         ) else {
             self.unread
-                .add("a message on a neighbour is too short".to_owned());
+                .add("a message on a neighbour is too short");
             return;
         };
 

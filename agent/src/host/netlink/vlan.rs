@@ -28,7 +28,7 @@ impl VlanDump {
     pub(super) fn add_message(&mut self, message: &[u8], names: &Names) {
         let Some((index, attributes)) = index_and_attributes(message) else {
             self.unread
-                .add("a message on a bridge's port is too short".to_owned());
+                .add("a message on a bridge's port is too short");
             return;
         };
         let name = match (names.get(&index), find_interface_name(attributes)) {
