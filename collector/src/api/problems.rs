@@ -39,7 +39,7 @@ pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
         }
 
         // A node that reports and no longer has the finding is safe. A silent one is not.
-        if let Some(mut prediction) = record.said.prediction.as_deref().cloned() {
+        if let Some(mut prediction) = record.details.prediction.as_deref().cloned() {
             prediction.boot_ids.retain(|name, _| {
                 let node = view.nodes.get(name);
                 node.is_some_and(|node| node.connection != ConnectionState::Connected)
@@ -58,7 +58,7 @@ pub(crate) fn collector_problem(record: &FindingRecord, findings: &[Finding]) ->
     v1::Problem {
         rule: record.rule.name.to_owned(),
         subject: Some((&record.subject).into_message()),
-        severity: v1::Severity::from_model(record.said.severity).into(),
+        severity: v1::Severity::from_model(record.details.severity).into(),
         headline: news.title(),
         cause: news.cause_line(),
         findings: Vec::from_iter(found.map(|found| v1::ProblemFinding {
@@ -173,7 +173,7 @@ fn affected_nodes(view: &ClusterView, problem: &Problem<'_>) -> Vec<String> {
     for record in &problem.records {
         if record.is_open() == problem.is_open() {
             let found = record.finding(&view.found);
-            nodes.extend(found.map_or(&record.said.nodes, |found| &found.nodes));
+            nodes.extend(found.map_or(&record.details.nodes, |found| &found.nodes));
         }
     }
     nodes.iter().map(ToString::to_string).collect()
@@ -185,7 +185,7 @@ fn recovery_text(view: &ClusterView, line: &Line<'_>) -> Option<String> {
         Some(why) => why == CloseReason::NotFoundAnyMore,
         None => view.recovering.contains(&record.id),
     });
-    (has_recovered && !line.first.said.recovery.is_empty()).then(|| line.recovery())
+    (has_recovered && !line.first.details.recovery.is_empty()).then(|| line.recovery())
 }
 
 /// The alerts about a problem. Pending ones come last.

@@ -164,10 +164,12 @@ fn problem_and_maintenance_marks(
     let mut marks = Vec::new();
     for problem in view.problems.all() {
         let is_concerned = problem.records.iter().any(|fault| {
-            let nodes = &fault.said.nodes;
+            let nodes = &fault.details.nodes;
             node.is_none_or(|node| nodes.is_empty() || nodes.contains(node))
         });
-        if !is_concerned || problem.is_weak_point() || problem.lead.said.severity == Severity::Info
+        if !is_concerned
+            || problem.is_weak_point()
+            || problem.lead.details.severity == Severity::Info
         {
             continue;
         }
@@ -242,7 +244,7 @@ fn trend_mark(
 #[cfg(test)]
 mod tests {
     use alerts::problem::{
-        CloseReason, Impact, Place, ProblemDetails, ProblemStep, ProblemTransition,
+        Assignment, CloseReason, Impact, ProblemDetails, ProblemStep, ProblemTransition,
     };
     use health::element::Element;
     use health::trend::{DAY, FINE_STEP, Setting};
@@ -258,7 +260,7 @@ mod tests {
             let opened = ProblemStep::Opened {
                 rule: judge::rule::names::PORT_DOWN,
                 subject: Element::Guest(day),
-                said: ProblemDetails::new(Severity::Warning, "down"),
+                details: ProblemDetails::new(Severity::Warning, "down"),
             };
             let closed = ProblemStep::Closed {
                 why: CloseReason::NotFoundAnyMore,
@@ -267,7 +269,7 @@ mod tests {
             for step in [opened, closed] {
                 problems.apply(&ProblemTransition {
                     record: day.into(),
-                    place: Place::first(day.into()),
+                    assignment: Assignment::first(day.into()),
                     at_unix_ms: unix_ms(day * DAY),
                     step,
                 });

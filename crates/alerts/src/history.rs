@@ -130,19 +130,21 @@ impl HistoryLine {
 /// Describes a change of a problem:
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`.
 fn describe_transition(transition: &ProblemTransition, opening: Option<&ProblemDetails>) -> String {
-    let (number, place) = (transition.place.problem, transition.place);
-    let is_first = place.role == Role::First;
+    let (number, assignment) = (transition.assignment.problem, transition.assignment);
+    let is_first = assignment.role == Role::First;
     let about = opening.map_or_else(String::new, |details| {
         format!(": {}", details.news.attributed())
     });
 
     let (news, details) = match &transition.step {
-        ProblemStep::Opened { said, .. } if is_first => ("opened", said),
-        ProblemStep::Opened { said, .. } if place.under.is_some() => ("has an effect", said),
-        ProblemStep::Opened { said, .. } => ("has another part", said),
-        ProblemStep::Changed { said } => ("changed", said),
-        ProblemStep::CameBack { said } => ("came back", said),
-        ProblemStep::Moved if place.under.is_some() => {
+        ProblemStep::Opened { details, .. } if is_first => ("opened", details),
+        ProblemStep::Opened { details, .. } if assignment.under.is_some() => {
+            ("has an effect", details)
+        }
+        ProblemStep::Opened { details, .. } => ("has another part", details),
+        ProblemStep::Changed { details } => ("changed", details),
+        ProblemStep::CameBack { details } => ("came back", details),
+        ProblemStep::Moved if assignment.under.is_some() => {
             return format!("#{number} explains{about}");
         }
         ProblemStep::Moved if is_first => return format!("#{number} stands by itself{about}"),
@@ -167,7 +169,7 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::problem::{CloseReason, Place};
+    use crate::problem::{Assignment, CloseReason};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -233,14 +235,14 @@ mod tests {
         let details = ProblemDetails::new(Severity::Warning, "bond0 runs on 1 of 2 ports");
         let step = |step| ProblemTransition {
             record: 20,
-            place: Place::first(7),
+            assignment: Assignment::first(7),
             at_unix_ms: 0,
             step,
         };
         let opened = step(ProblemStep::Opened {
             rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Cluster,
-            said: details.clone(),
+            details: details.clone(),
         });
         check(
             &HistoryLine::of_step(&opened, Some(&details)),
@@ -249,7 +251,7 @@ mod tests {
             "#]],
         );
         let mut moved = step(ProblemStep::Moved);
-        moved.place.under = Some(3);
+        moved.assignment.under = Some(3);
         check(
             &HistoryLine::of_step(&moved, Some(&details)),
             &expect![[r#"

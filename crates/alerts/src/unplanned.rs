@@ -33,7 +33,7 @@ impl UnplannedShutdown {
                 continue;
             }
 
-            for (node, remembered) in &record.said.recalls {
+            for (node, remembered) in &record.details.recalls {
                 let RememberedValue::GoingDown(going) = remembered else {
                     continue;
                 };

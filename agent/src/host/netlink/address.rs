@@ -34,8 +34,7 @@ impl AddressDump {
         let (Some([family, prefix_len, _, scope]), Some(Ok(index))) =
             (message.first_chunk(), message.get(4..8).map(parse_u32))
         else {
-            self.unread
-                .add("an address message is too short");
+            self.unread.add("an address message is too short");
             return;
         };
 

@@ -86,8 +86,7 @@ impl LinkDump {
     /// name is kept.
     pub(super) fn add_message(&mut self, message: &[u8]) {
         let Some((header, attributes)) = LinkHeader::parse(message) else {
-            self.unread
-                .add("a message on an interface is too short");
+            self.unread.add("a message on an interface is too short");
             return;
         };
         let index = header.index;

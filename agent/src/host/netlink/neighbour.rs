@@ -35,8 +35,7 @@ impl NeighbourDump {
             message.get(8..10).map(parse_u16),
             message.get(HEADER_BYTES..),
         ) else {
-            self.unread
-                .add("a message on a neighbour is too short");
+            self.unread.add("a message on a neighbour is too short");
             return;
         };
 

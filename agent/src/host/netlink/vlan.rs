@@ -27,8 +27,7 @@ impl VlanDump {
     /// Parses one message. A port without VLANs is omitted, as in iproute2. So is a guest's port.
     pub(super) fn add_message(&mut self, message: &[u8], names: &Names) {
         let Some((index, attributes)) = index_and_attributes(message) else {
-            self.unread
-                .add("a message on a bridge's port is too short");
+            self.unread.add("a message on a bridge's port is too short");
             return;
         };
         let name = match (names.get(&index), find_interface_name(attributes)) {

@@ -282,19 +282,20 @@ fn event_entry(kept: &KeptEvent) -> Option<v1::HistoryEntry> {
 fn problem_entry(kept: &KeptStep) -> v1::HistoryEntry {
     let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
-    let said = kept.step.step.details().or(opening);
+    let details = kept.step.step.details().or(opening);
     v1::HistoryEntry {
         stored_unix_ms: kept.step.at_unix_ms,
         at_unix_ms: Some(kept.step.at_unix_ms),
         node: None,
         source: happened.source,
         sentence: happened.sentence,
-        problem: Some(kept.step.place.problem),
+        problem: Some(kept.step.assignment.problem),
         severity: Some(
-            said.map_or(v1::Severity::Unspecified, |said| {
-                said.severity.into_message()
-            })
-            .into(),
+            details
+                .map_or(v1::Severity::Unspecified, |details| {
+                    details.severity.into_message()
+                })
+                .into(),
         ),
         event_json: None,
         cursor: None,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alerts::problem::{CloseReason, Place, ProblemDetails, ProblemStep, ProblemTransition};
+use alerts::problem::{Assignment, CloseReason, ProblemDetails, ProblemStep, ProblemTransition};
 use expect_test::expect;
 use facts::report::Family;
 use health::element::Element;
@@ -71,7 +71,7 @@ impl HistoryFixture {
     fn step(&mut self, number: u64, at_unix_ms: i64, step: ProblemStep) {
         let transition = ProblemTransition {
             record: number,
-            place: Place::first(number),
+            assignment: Assignment::first(number),
             at_unix_ms,
             step,
         };
@@ -79,7 +79,7 @@ impl HistoryFixture {
     }
 
     fn open(&mut self, number: u64, of: &str, at_unix_ms: i64) {
-        let said = ProblemDetails {
+        let details = ProblemDetails {
             nodes: BTreeSet::from([node(of)]),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
             ..ProblemDetails::new(Severity::Warning, format!("about {of}"))
@@ -87,7 +87,7 @@ impl HistoryFixture {
         let step = ProblemStep::Opened {
             rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Node(node(of)),
-            said,
+            details,
         };
         self.step(number, at_unix_ms, step);
     }

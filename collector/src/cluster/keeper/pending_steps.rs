@@ -89,12 +89,12 @@ impl PendingSteps {
                 _ => {}
             }
 
-            transition.place.under = None;
+            transition.assignment.under = None;
             if let Some(fault) = stored
                 .get(&transition.record)
                 .and_then(|id| self.ahead.get(*id))
             {
-                (transition.record, transition.place) = (fault.id, fault.place);
+                (transition.record, transition.assignment) = (fault.id, fault.assignment);
             }
             self.decide(vec![transition]);
         }
@@ -263,7 +263,7 @@ fn renumber(
     message.record = stored_id(&message.record);
     message.cause = message.cause.as_ref().map(stored_id);
     if let Some(fault) = problems.get(message.record) {
-        message.problem = fault.place.problem;
+        message.problem = fault.assignment.problem;
     }
 
     let alarms = message.alarms.iter().map(|alarm| Alarm {
@@ -275,7 +275,7 @@ fn renumber(
 
 #[cfg(test)]
 mod tests {
-    use alerts::problem::{CloseReason, Place, ProblemDetails};
+    use alerts::problem::{Assignment, CloseReason, ProblemDetails};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -285,31 +285,31 @@ mod tests {
     #[test]
     fn long_outage_keeps_the_state_and_bounds_the_queue() {
         let mut steps = PendingSteps::after(&LedgerState::default());
-        let said = || ProblemDetails::new(Severity::Critical, "no quorum");
+        let details = || ProblemDetails::new(Severity::Critical, "no quorum");
         let (rule, why) = (
             judge::rule::names::BOND_DEGRADED,
             CloseReason::NotFoundAnyMore,
         );
         for id in 1..=MAX_WAITING_STEPS as u64 {
             let at_unix_ms = id.cast_signed() * 1_000;
-            let (said, subject) = (said(), Element::Cluster);
+            let (details, subject) = (details(), Element::Cluster);
             let flap = match id {
                 1 => vec![ProblemStep::Opened {
                     rule,
                     subject,
-                    said,
+                    details,
                 }],
                 _ => vec![
                     ProblemStep::Closed {
                         why,
                         impact: Default::default(),
                     },
-                    ProblemStep::CameBack { said },
+                    ProblemStep::CameBack { details },
                 ],
             };
             let transition = |step| ProblemTransition {
                 record: 1,
-                place: Place::first(1),
+                assignment: Assignment::first(1),
                 at_unix_ms,
                 step,
             };

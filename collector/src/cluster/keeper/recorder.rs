@@ -104,8 +104,8 @@ impl Recorder {
     pub(super) fn watch(&mut self, problems: &Problems, now: Now) {
         let mut open_faults = BTreeSet::new();
         for fault in problems.open() {
-            if fault.said.severity > Severity::Info {
-                open_faults.insert((fault.id, fault.said.severity));
+            if fault.details.severity > Severity::Info {
+                open_faults.insert((fault.id, fault.details.severity));
             }
         }
 
@@ -187,7 +187,7 @@ fn memory_bytes(input: &Input) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use alerts::problem::{Place, ProblemDetails, ProblemStep, ProblemTransition};
+    use alerts::problem::{Assignment, ProblemDetails, ProblemStep, ProblemTransition};
     use health::element::Element;
 
     use super::*;
@@ -220,12 +220,12 @@ mod tests {
             if minute == 44 {
                 problems.apply(&ProblemTransition {
                     record: 1,
-                    place: Place::first(1),
+                    assignment: Assignment::first(1),
                     at_unix_ms: now.unix_ms,
                     step: ProblemStep::Opened {
                         rule: judge::rule::names::QUORUM_LOST,
                         subject: Element::Cluster,
-                        said: ProblemDetails::new(severity, "trouble"),
+                        details: ProblemDetails::new(severity, "trouble"),
                     },
                 });
             }

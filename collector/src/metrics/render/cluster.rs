@@ -115,7 +115,7 @@ pub(super) fn write_problem_counts(snapshot: &MetricsSnapshot, lines: &mut Metri
         for (severity, word) in SEVERITIES {
             let count = open
                 .iter()
-                .filter(|problem| problem.lead.said.severity == severity)
+                .filter(|problem| problem.lead.details.severity == severity)
                 .count();
             lines.add(&[&view.name, view.cluster.as_str(), word], count);
         }

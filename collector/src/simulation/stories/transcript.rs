@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use alerts::alert::format_duration;
 use alerts::problem::{
-    FindingRecord, Number, Place, ProblemStep, ProblemTransition, Problems, Role,
+    Assignment, FindingRecord, Number, ProblemStep, ProblemTransition, Problems, Role,
 };
 use alerts::unseen::{self, StoredChange};
 use judge::finding::Severity;
@@ -108,7 +108,7 @@ impl Transcript {
     fn write_decision(&mut self, at_ms: u64, decision: &Decision) {
         for transition in &decision.transitions {
             if let Some(line) = self.describe(transition) {
-                self.write_at(at_ms, &format!("#{} {line}", transition.place.problem));
+                self.write_at(at_ms, &format!("#{} {line}", transition.assignment.problem));
             }
             self.problems.apply(transition);
         }
@@ -128,8 +128,8 @@ impl Transcript {
         }
 
         for fault in self.problems.open() {
-            if fault.place.role == Role::First && fault.said.severity > Severity::Info {
-                let number = fault.place.problem;
+            if fault.assignment.role == Role::First && fault.details.severity > Severity::Info {
+                let number = fault.assignment.problem;
                 self.roots.entry(number).or_insert_with(|| label(fault));
             }
         }
@@ -137,14 +137,14 @@ impl Transcript {
 
     /// Returns the line for one step, unless the step is no news.
     fn describe(&self, transition: &ProblemTransition) -> Option<String> {
-        let role = role(transition.place);
+        let role = role(transition.assignment);
         if let ProblemStep::Opened {
             rule,
             subject,
-            said,
+            details,
         } = &transition.step
         {
-            let (severity, text) = (said.severity, said.news.attributed());
+            let (severity, text) = (details.severity, details.news.attributed());
             return Some(format!("{role}: {severity} {rule} {subject}{INDENT}{text}"));
         }
 
@@ -152,18 +152,20 @@ impl Transcript {
         let what = label(before);
         Some(match &transition.step {
             ProblemStep::Opened { .. } => return None,
-            ProblemStep::Changed { said } => {
-                if before.said.severity == said.severity && before.said.news == said.news {
+            ProblemStep::Changed { details } => {
+                if before.details.severity == details.severity
+                    && before.details.news == details.news
+                {
                     return None;
                 }
-                let (severity, text) = (said.severity, said.news.attributed());
+                let (severity, text) = (details.severity, details.news.attributed());
                 format!("changed: {severity} {what}{INDENT}{text}")
             }
-            ProblemStep::CameBack { said } => {
-                let (severity, text) = (said.severity, said.news.attributed());
+            ProblemStep::CameBack { details } => {
+                let (severity, text) = (details.severity, details.news.attributed());
                 format!("came back: {severity} {what}{INDENT}{text}")
             }
-            ProblemStep::Moved => format!("{role}, from #{}: {what}", before.place.problem),
+            ProblemStep::Moved => format!("{role}, from #{}: {what}", before.assignment.problem),
             ProblemStep::Reset { node } => format!("reset of {node}: {what}"),
             ProblemStep::Closed { .. } => format!("over: {what}"),
             ProblemStep::Told { node, words, .. } => format!("tells of {node}: {words}"),
@@ -189,8 +191,8 @@ fn label(fault: &FindingRecord) -> String {
     format!("{} {}", fault.rule, fault.subject)
 }
 
-fn role(place: Place) -> &'static str {
-    match (place.under, place.role) {
+fn role(assignment: Assignment) -> &'static str {
+    match (assignment.under, assignment.role) {
         (Some(_), _) => "effect",
         (None, Role::First) => "opened",
         (None, Role::Peer) => "same problem",

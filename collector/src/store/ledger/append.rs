@@ -52,8 +52,8 @@ pub(super) fn append(
 
     let (mut last_problem, mut last_fault) = (head.last_problem, head.last_fault);
     for step in &decision.transitions {
-        if step.place.problem < FIRST_PROVISIONAL {
-            last_problem = last_problem.max(step.place.problem);
+        if step.assignment.problem < FIRST_PROVISIONAL {
+            last_problem = last_problem.max(step.assignment.problem);
         }
         if step.record < FIRST_PROVISIONAL {
             last_fault = last_fault.max(step.record);

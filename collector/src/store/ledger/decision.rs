@@ -128,7 +128,9 @@ impl KeptStep {
                 ProblemStep::Told { node: own, .. } | ProblemStep::Reset { node: own } => {
                     own == node
                 }
-                step => step.details().is_some_and(|said| said.nodes.contains(node)),
+                step => step
+                    .details()
+                    .is_some_and(|details| details.nodes.contains(node)),
             })
     }
 }

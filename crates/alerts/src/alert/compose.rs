@@ -28,7 +28,7 @@ impl Composer<'_> {
     ) -> Message {
         let (input, record) = (self.input, top.record);
         // Problem numbers are unique only within a cluster.
-        let (number, cluster) = (record.place.problem, input.cluster_id);
+        let (number, cluster) = (record.assignment.problem, input.cluster_id);
         let link = match self.page {
             "" => String::new(),
             page => format!("{page}/problems/{number}?cluster={cluster}"),
@@ -40,7 +40,7 @@ impl Composer<'_> {
             cluster_id: input.cluster_id.to_owned(),
             problem: number,
             record: record.id,
-            severity: record.said.severity,
+            severity: record.details.severity,
             rule: record.rule.name.to_owned(),
             subject: sanitize_line(&record.subject.to_string()),
             news: news_of(record, input, input.findings),
@@ -56,9 +56,9 @@ impl Composer<'_> {
     /// Whether [`Self::message`] would differ enough from `last` for an edit. This runs on every
     /// evaluation. It follows the stored texts, which change less often than findings.
     pub(super) fn has_changed(&self, last: &Message, top: &Lead<'_>, leads: &[&Lead<'_>]) -> bool {
-        last.severity != top.record.said.severity
+        last.severity != top.record.details.severity
             || last.record != top.record.id
-            || last.problem != top.record.place.problem
+            || last.problem != top.record.assignment.problem
             || last.cause != top.cause.map(|cause| cause.id)
             || last.alarms != alarms_of(leads)
             || last.others != self.other_findings_line(top, leads)
@@ -78,7 +78,7 @@ impl Composer<'_> {
         for record in leads.iter().map(|lead| lead.record) {
             let is_listed = others.iter().any(|known| known.shares_line_with(record));
             // Each part of a split cluster has its own finding for the same loss.
-            let is_title = record.said.news.headline() == top.record.said.news.headline();
+            let is_title = record.details.news.headline() == top.record.details.news.headline();
             if !is_listed && !is_title && !top.record.shares_line_with(record) {
                 others.push(record);
             }
@@ -93,7 +93,7 @@ impl Composer<'_> {
         };
         vec![sanitize_line(&format!(
             "Also: {}{more}.",
-            worst.said.news.headline()
+            worst.details.news.headline()
         ))]
     }
 
@@ -108,7 +108,8 @@ impl Composer<'_> {
         };
 
         let record = resolved_headline_record(last, members);
-        let problem = record.and_then(|record| self.input.problems.problem(record.place.problem));
+        let problem =
+            record.and_then(|record| self.input.problems.problem(record.assignment.problem));
         let (Some(record), Some(problem)) = (record, problem) else {
             // The finding is forgotten, so its duration is unknown.
             return self.closing_message(kind, &last.news.dated("ended"), thread);
@@ -133,7 +134,7 @@ impl Composer<'_> {
             // The element does not work, so this is no good news.
             Some(why @ CloseReason::StillDegraded) => (MessageKind::Joined, why.describe().into()),
             Some(why @ CloseReason::NodeGone) => (kind, last.news.dated(why.describe())),
-            _ if record.said.recovery.is_empty() => (kind, last.news.dated("ended")),
+            _ if record.details.recovery.is_empty() => (kind, last.news.dated("ended")),
             _ => (
                 kind,
                 format!("{recovery} after {}", format_duration(impact.lasted_ms)).into(),
@@ -198,9 +199,9 @@ pub(super) fn news_of(
     input: &AlertInput<'_>,
     findings: &[Finding],
 ) -> News {
-    match input.problems.problem(record.place.problem) {
+    match input.problems.problem(record.assignment.problem) {
         Some(problem) => sanitize_news(&problem.describe(record, findings)),
-        None => sanitize_news(&record.said.news),
+        None => sanitize_news(&record.details.news),
     }
 }
 
@@ -212,7 +213,7 @@ fn resolved_headline_record<'a>(
 ) -> Option<&'a FindingRecord> {
     let ended = members.iter().copied().filter(|record| {
         let has_closed_since = record.closed_unix_ms >= Some(last.at_unix_ms);
-        record.id == last.record || (record.place.problem == last.problem && has_closed_since)
+        record.id == last.record || (record.assignment.problem == last.problem && has_closed_since)
     });
     ended.max_by_key(|record| record.precedence())
 }

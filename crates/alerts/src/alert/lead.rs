@@ -55,10 +55,10 @@ impl<'a> LeadSelector<'a> {
             if !record.is_cluster_wide() {
                 continue;
             }
-            all.insert(record.place.problem);
+            all.insert(record.assignment.problem);
 
             if self.route_for(record).is_some() && !self.muted.contains(&record.id) {
-                routed.insert(record.place.problem);
+                routed.insert(record.assignment.problem);
             }
         }
         all.difference(&routed).copied().collect()
@@ -101,10 +101,10 @@ impl<'a> LeadSelector<'a> {
     /// Whether a finding adds to what the lead says. An effect does not if it is milder, or if it only
     /// confirms the harm to the lead's guests. What befalls the cluster itself is more than that harm.
     fn is_news(&self, record: &FindingRecord, lead: &FindingRecord) -> bool {
-        if record.id == lead.id || record.place.under.is_none() {
+        if record.id == lead.id || record.assignment.under.is_none() {
             return true;
         }
-        if record.said.severity < lead.said.severity {
+        if record.details.severity < lead.details.severity {
             return false;
         }
 

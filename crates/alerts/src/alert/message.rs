@@ -115,7 +115,7 @@ impl Alarm {
         Self {
             record: record.id,
             rule: record.rule,
-            is_countdown: record.said.prediction.is_some(),
+            is_countdown: record.details.prediction.is_some(),
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AlertStep, Alerts};
 use crate::problem::{
-    FindingRecord, Number, Place, Problem, ProblemDetails, ProblemStep, ProblemTransition,
+    Assignment, FindingRecord, Number, Problem, ProblemDetails, ProblemStep, ProblemTransition,
     Problems, RecordId,
 };
 use facts::name::NodeName;
@@ -59,8 +59,8 @@ impl RecordExtent {
         let mut extent = Self {
             rule: record.rule,
             subject: record.subject.clone(),
-            severity: record.said.severity,
-            nodes: record.said.nodes.clone(),
+            severity: record.details.severity,
+            nodes: record.details.nodes.clone(),
             hurt: BTreeSet::new(),
             symptoms: BTreeSet::new(),
             values: Vec::new(),
@@ -74,7 +74,7 @@ impl RecordExtent {
             extent.values.clone_from(&found.values);
         }
 
-        let (stored, current) = (&record.said.news, record.news(findings));
+        let (stored, current) = (&record.details.news, record.news(findings));
         for hurt in stored.hurt.iter().chain(&current.hurt) {
             extent.hurt.insert((hurt.guest.id, hurt.harm));
         }
@@ -97,7 +97,7 @@ impl RecordExtent {
 fn predicts_reset(record: &FindingRecord, findings: &[Finding]) -> bool {
     let found = record.finding(findings);
     record.rule == judge::rule::names::HA_WATCHDOG_EXPIRING
-        || record.said.prediction.is_some()
+        || record.details.prediction.is_some()
         || found.is_some_and(|found| found.prediction.is_some())
 }
 
@@ -266,11 +266,11 @@ impl Alerts {
                 let step = ProblemStep::Opened {
                     rule: known.rule,
                     subject: known.subject.clone(),
-                    said: ProblemDetails::new(known.severity, mute.headline.as_str()),
+                    details: ProblemDetails::new(known.severity, mute.headline.as_str()),
                 };
                 problems.apply(&ProblemTransition {
                     record,
-                    place: Place::first(mute.problem),
+                    assignment: Assignment::first(mute.problem),
                     at_unix_ms: known.since_unix_ms,
                     step,
                 });
@@ -287,12 +287,12 @@ impl Alerts {
             let Some(record) = record.filter(|record| record.is_open()) else {
                 continue;
             };
-            finding.problem = Some(record.place.problem);
+            finding.problem = Some(record.assignment.problem);
 
             // A verdict must give the same step as the alert.
             if finding.is_symptom
                 && !finding.changes.is_empty()
-                && let Some(problem) = problems.problem(record.place.problem)
+                && let Some(problem) = problems.problem(record.assignment.problem)
             {
                 let mut news = finding.news.clone();
                 problem.name_change(record, std::slice::from_ref(finding), &mut news);
@@ -305,7 +305,7 @@ impl Alerts {
                 .mutes(now_unix_ms)
                 .filter(|mute| mute.has_record(record))
             {
-                if let Some(problem) = problems.problem(record.place.problem)
+                if let Some(problem) = problems.problem(record.assignment.problem)
                     && mute.accepts(record, &problem, std::slice::from_ref(finding))
                 {
                     finding.acceptance = Some(Acceptance {

@@ -166,8 +166,9 @@ impl<'a> ThreadView<'a> {
 
         // A finding that has left the problem gets a thread of its own.
         if let Some(last) = last {
-            members
-                .retain(|record| record.id == head || record.place.problem == last.place.problem);
+            members.retain(|record| {
+                record.id == head || record.assignment.problem == last.assignment.problem
+            });
         }
         Self {
             head,
@@ -180,7 +181,7 @@ impl<'a> ThreadView<'a> {
     /// Whether the thread is open and has a finding of this problem.
     fn is_open_for(&self, problem: Number) -> bool {
         let mut members = self.members.iter();
-        !self.sent.is_over && members.any(|record| record.place.problem == problem)
+        !self.sent.is_over && members.any(|record| record.assignment.problem == problem)
     }
 
     fn has_lead(&self, lead: &Lead<'_>) -> bool {
@@ -190,7 +191,8 @@ impl<'a> ThreadView<'a> {
     /// Whether the lead is new here, and is the cause of what was sent so far.
     fn is_explained_by(&self, lead: &Lead<'_>) -> bool {
         let mut members = self.members.iter();
-        !self.has_lead(lead) && members.any(|record| record.place.under == Some(lead.record.id))
+        !self.has_lead(lead)
+            && members.any(|record| record.assignment.under == Some(lead.record.id))
     }
 }
 
@@ -241,7 +243,7 @@ impl Planner<'_> {
     fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<RecordId, Vec<&'a Lead<'a>>> {
         let mut by_problem: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
         for lead in leads {
-            let problem = lead.record.place.problem;
+            let problem = lead.record.assignment.problem;
             by_problem.entry(problem).or_default().push(lead);
         }
 
@@ -315,7 +317,7 @@ impl Planner<'_> {
 
         let worse = leads.iter().filter(|lead| self.is_worse_news(lead, thread));
         if let Some(news) = top_lead(worse.copied()) {
-            let is_milder = news.record.said.severity < top.record.said.severity;
+            let is_milder = news.record.details.severity < top.record.details.severity;
             let headline = if is_milder { top } else { news };
             return Some(self.build_update(MessageKind::Worse, thread, headline, leads));
         }
@@ -400,7 +402,7 @@ impl Planner<'_> {
             return true;
         }
 
-        let severity = lead.record.said.severity;
+        let severity = lead.record.details.severity;
         if thread.has_lead(lead) {
             return severity > thread.sent.severity;
         }
@@ -417,17 +419,17 @@ impl Planner<'_> {
     /// [`CAUSE_SETTLES_MS`], or stays on the same nodes, is the same event (test
     /// `much_later_cause_notifies_if_it_affects_further_nodes`).
     fn is_later_and_wider(&self, record: &FindingRecord, sent: &Thread) -> bool {
-        let (problem, notified_ms) = (record.place.problem, sent.notified_unix_ms);
+        let (problem, notified_ms) = (record.assignment.problem, sent.notified_unix_ms);
 
         // A start in the future dates from before the clock was set back. Such a finding is old,
         // and would replace the headline of a newer loss of quorum.
         let since_ms = record.since_unix_ms();
         let is_later = notified_ms < since_ms && since_ms <= self.input.unix_ms;
-        if !is_later || record.said.severity != Severity::Critical || record.is_attached() {
+        if !is_later || record.details.severity != Severity::Critical || record.is_attached() {
             return false;
         }
 
-        let mut further = record.said.nodes.clone();
+        let mut further = record.details.nodes.clone();
         let mut last_start_ms = None;
         for earlier in self.input.problems.records() {
             if earlier.is_part_of(problem) && earlier.since_unix_ms() <= notified_ms {
@@ -435,7 +437,7 @@ impl Planner<'_> {
                 if earlier.subject == Element::Cluster {
                     return false;
                 }
-                further.retain(|node| !earlier.said.nodes.contains(node));
+                further.retain(|node| !earlier.details.nodes.contains(node));
                 last_start_ms = last_start_ms.max(Some(earlier.since_unix_ms()));
             }
         }
@@ -479,7 +481,7 @@ impl Planner<'_> {
 
         let last = &thread.sent.last.alarms;
         let is_listed = last.iter().any(|alarm| alarm.record == record.id);
-        let is_cluster_wide = self.has_cluster_wide_record(record.place.problem);
+        let is_cluster_wide = self.has_cluster_wide_record(record.assignment.problem);
         let is_of_node = matches!(record.subject, Element::Node(_));
 
         // Whichever rule predicts it, only the first reset is news. A stopped HA manager and the
@@ -491,10 +493,10 @@ impl Planner<'_> {
 
         // The cause of an alarm that was already sent is no news, unless it is a loss of quorum
         // (test `cluster_wide_quorum_loss_notifies_again_after_partial_loss`).
-        let is_cause_or_bystander = record.place.under.is_none()
+        let is_cause_or_unrelated = record.assignment.under.is_none()
             && !last.is_empty()
             && record.rule.maintenance != InMaintenance::NeverExpected;
-        if is_listed || is_cause_or_bystander {
+        if is_listed || is_cause_or_unrelated {
             return false;
         }
         // Guests that are known to be cut off need no second call from another of their paths. Two
@@ -503,7 +505,8 @@ impl Planner<'_> {
         if matches!(record.subject, Element::Need(..) | Element::Iface(..)) {
             let hurt = &record.news(self.input.findings).hurt;
             let is_told = hurt.iter().all(|guest| thread.sent.has_told_of(guest));
-            return record.said.severity >= thread.sent.severity && (hurt.is_empty() || !is_told);
+            return record.details.severity >= thread.sent.severity
+                && (hurt.is_empty() || !is_told);
         }
         if !is_of_node {
             return true;
@@ -556,7 +559,7 @@ impl Planner<'_> {
     /// Whether the problem has an open critical finding of the whole cluster.
     fn has_cluster_wide_record(&self, problem: Number) -> bool {
         let mut open = self.input.problems.open();
-        open.any(|record| record.place.problem == problem && record.is_cluster_wide())
+        open.any(|record| record.assignment.problem == problem && record.is_cluster_wide())
     }
 
     /// Whether a critical lead is in its problem only because it began during a cluster-wide
@@ -570,7 +573,7 @@ impl Planner<'_> {
 
         let is_unrelated = root.is_attached() && !root.can_follow_from_lost_nodes();
         if !is_unrelated
-            || record.said.severity != Severity::Critical
+            || record.details.severity != Severity::Critical
             || record.finding(input.findings).is_none()
             || is_recent(sent.notified_unix_ms, UNRELATED_QUIET_MS, input.unix_ms)
         {
@@ -599,7 +602,7 @@ impl Planner<'_> {
 
         let notified = sent.notified.iter();
         let mut notified = notified.filter_map(|id| self.input.problems.get(*id));
-        let problem = record.place.problem;
+        let problem = record.assignment.problem;
 
         let root = lead.cause.unwrap_or(record);
         if !root.is_attached() || record.finding(self.input.findings).is_none() {
@@ -625,7 +628,7 @@ impl Planner<'_> {
         let closed_ms = last.closed_unix_ms.unwrap_or_default();
         top.record.finding(self.input.findings).is_none()
             && !top.record.was_effect
-            && last.place.under.is_none()
+            && last.assignment.under.is_none()
             && is_recent(closed_ms, OUTLIVES_MS.cast_signed(), self.input.unix_ms)
     }
 
@@ -644,7 +647,7 @@ impl Planner<'_> {
         let is_milder = top.record.rank() < last.rank();
         // Nodes and even quorum come and go while corosync stalls. None of that ends the outage
         // (scenario `stall-of-eight`).
-        if self.has_cluster_wide_record(top.record.place.problem) {
+        if self.has_cluster_wide_record(top.record.assignment.problem) {
             return last.is_cluster_wide() && is_milder;
         }
         // The same fault on several nodes gets one RESOLVED, with the last node (scenario
@@ -687,7 +690,7 @@ impl Planner<'_> {
         // lost ledgers of test `alert_always_arrives_and_is_resolved`).
         let is_duplicate = self.threads.values().any(|other| {
             other.head != thread.head
-                && other.is_open_for(first.place.problem)
+                && other.is_open_for(first.assignment.problem)
                 && other.sent.last.record == thread.sent.last.record
         });
         if is_duplicate {
@@ -696,20 +699,20 @@ impl Planner<'_> {
 
         // Other findings are only muted, or outside the hours of their route.
         for record in &open {
-            let problem = record.place.problem;
+            let problem = record.assignment.problem;
             let has_lead = leads
                 .iter()
-                .any(|lead| lead.record.place.problem == problem);
-            if record.place.under.is_none() && !has_lead {
+                .any(|lead| lead.record.assignment.problem == problem);
+            if record.assignment.under.is_none() && !has_lead {
                 return None;
             }
         }
 
-        let problem = self.input.problems.problem(first.place.problem)?;
+        let problem = self.input.problems.problem(first.assignment.problem)?;
         let text = format!(
             "part of #{}: {}",
             problem.number,
-            problem.cause.said.news.headline()
+            problem.cause.details.news.headline()
         )
         .into();
         let message = self

@@ -79,8 +79,8 @@ impl Times {
 impl Route {
     /// Whether the route matches this finding of this cluster at `unix_ms`.
     pub fn matches(&self, record: &FindingRecord, cluster: [&str; 2], unix_ms: i64) -> bool {
-        let nodes: Vec<&str> = record.said.nodes.iter().map(NodeName::as_str).collect();
-        self.matches_rule_and_time(record.rule.name, record.said.severity, unix_ms)
+        let nodes: Vec<&str> = record.details.nodes.iter().map(NodeName::as_str).collect();
+        self.matches_rule_and_time(record.rule.name, record.details.severity, unix_ms)
             && filter_matches(&self.nodes, &nodes)
             && filter_matches(&self.clusters, &cluster)
     }

@@ -14,7 +14,7 @@ use jiff::civil::Weekday;
 use jiff::tz::{Offset, TimeZone};
 
 use super::*;
-use crate::problem::{self, CloseReason, Place, ProblemDetails, Problems, Role};
+use crate::problem::{self, Assignment, CloseReason, ProblemDetails, Problems, Role};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::words::News;
@@ -109,16 +109,16 @@ impl AlertHarness {
         let known = self.problems.get(record).filter(|known| known.is_open());
         self.problems.apply(&problem::ProblemTransition {
             record,
-            place: known.map_or(Place::first(record), |known| known.place),
+            assignment: known.map_or(Assignment::first(record), |known| known.assignment),
             at_unix_ms,
             step,
         });
     }
 
-    fn moves(&mut self, record: RecordId, place: Place) {
+    fn moves(&mut self, record: RecordId, assignment: Assignment) {
         self.problems.apply(&problem::ProblemTransition {
             record,
-            place,
+            assignment,
             at_unix_ms: self.now,
             step: problem::ProblemStep::Moved,
         });
@@ -127,7 +127,7 @@ impl AlertHarness {
     /// Builds one finding for each open problem.
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &problem::FindingRecord| {
-            let details = &open.said;
+            let details = &open.details;
             let found = Finding::new(details.severity, open.subject.clone(), details.news.clone());
             let found = Finding {
                 rule: open.rule,
@@ -151,7 +151,7 @@ impl AlertHarness {
             problem::ProblemStep::Opened {
                 rule,
                 subject,
-                said: details,
+                details,
             },
         );
     }
@@ -170,22 +170,22 @@ impl AlertHarness {
         let effects = Vec::from_iter(self.problems.under(number).map(|effect| effect.id));
         self.step(number, problem::ProblemStep::Closed { why, impact });
         for effect in effects {
-            self.moves(effect, Place::first(effect));
+            self.moves(effect, Assignment::first(effect));
         }
     }
 
     fn comes_back(&mut self, number: Number) {
         let details = new_details(Severity::Warning, "it is there again");
-        self.step(number, problem::ProblemStep::CameBack { said: details });
+        self.step(number, problem::ProblemStep::CameBack { details });
     }
 
     fn under(&mut self, number: Number, cause: Number) {
-        let place = Place {
+        let assignment = Assignment {
             problem: cause,
             role: Role::Attached,
             under: Some(cause),
         };
-        self.moves(number, place);
+        self.moves(number, assignment);
     }
 
     fn request(&mut self, request: &MuteRequest) -> Result<(), MuteRefusal> {
@@ -498,7 +498,7 @@ fn superseded_updates_are_skipped_in_pending_messages() {
     harness.after(0);
     for sentence in ["one", "two"] {
         let details = new_details(Severity::Warning, sentence);
-        harness.step(1, problem::ProblemStep::Changed { said: details });
+        harness.step(1, problem::ProblemStep::Changed { details });
         harness.after(MIN);
     }
     harness.closes(1);
@@ -669,18 +669,18 @@ impl AlertHarness {
                 let severity = [Severity::Warning, Severity::Critical]
                     [usize::try_from(dice.below(2)).unwrap()];
                 let details = new_details(severity, &format!("sentence {}", dice.below(3)));
-                self.step(some, problem::ProblemStep::Changed { said: details });
+                self.step(some, problem::ProblemStep::Changed { details });
             }
             (5, Some(true)) => {
                 let cause = 1 + dice.below(*numbers);
                 let is_root = self.problems.get(cause).is_some_and(|cause| {
-                    cause.is_open() && cause.place.under.is_none() && cause.id != some
+                    cause.is_open() && cause.assignment.under.is_none() && cause.id != some
                 });
                 if is_root && self.problems.under(some).count() == 0 {
                     self.under(some, cause);
                 }
             }
-            (6, Some(true)) => self.moves(some, Place::first(some)),
+            (6, Some(true)) => self.moves(some, Assignment::first(some)),
             _ => {}
         }
     }
@@ -708,7 +708,7 @@ fn weekly_message_is_sent_even_without_alerts() {
     let opened = problem::ProblemStep::Opened {
         rule: judge::rule::names::BOND_DEGRADED,
         subject: bond("pve-02"),
-        said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
+        details: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };
     harness.step_at(harness.now, 2, opened);
     harness.after(1_000);

@@ -32,5 +32,5 @@ fn is_about_open_critical(pending: &PendingMessage, problems: &Problems) -> bool
         .iter()
         .chain([&pending.head])
         .filter_map(|id| problems.get(*id))
-        .any(|record| record.is_open() && record.said.severity == Severity::Critical)
+        .any(|record| record.is_open() && record.details.severity == Severity::Critical)
 }

@@ -54,7 +54,7 @@ impl CauseFinder<'_> {
             let Some(record) = problems.open_record_for(finding) else {
                 continue;
             };
-            let cause = match record.place.under {
+            let cause = match record.assignment.under {
                 Some(_) => self.current_cause(finding, problems),
                 None => self.current_or_past_cause(finding, problems, past),
             };
@@ -82,12 +82,12 @@ impl CauseFinder<'_> {
         cause: Option<RecordId>,
         problems: &Problems,
     ) -> bool {
-        match (record.place.under, cause) {
+        match (record.assignment.under, cause) {
             (None, cause) => cause.is_some(),
             (Some(was), None) => self.judged.contains(&was) || !problems.open.contains_key(&was),
             (Some(was), Some(cause)) => {
                 // Both may already be effects of the same finding.
-                let above = problems.get(cause).and_then(|cause| cause.place.under);
+                let above = problems.get(cause).and_then(|cause| cause.assignment.under);
                 cause != was && above != Some(was)
             }
         }

@@ -40,7 +40,7 @@ impl Problems {
     /// nothing hides it.
     pub(crate) fn root_of<'a>(&'a self, record: &'a FindingRecord) -> &'a FindingRecord {
         let last = self.cause_chain(record).last().unwrap_or(record);
-        match last.place.under.and_then(|cause| self.get(cause)) {
+        match last.assignment.under.and_then(|cause| self.get(cause)) {
             Some(_) => record,
             None => last,
         }
@@ -51,7 +51,7 @@ impl Problems {
         &'a self,
         record: &'a FindingRecord,
     ) -> impl Iterator<Item = &'a FindingRecord> {
-        std::iter::successors(Some(record), |effect| self.get(effect.place.under?))
+        std::iter::successors(Some(record), |effect| self.get(effect.assignment.under?))
             .take(self.open.len() + self.closed.len())
     }
 }

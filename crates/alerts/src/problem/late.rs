@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use facts::name::list::listed;
 
-use super::{Place, ProblemDetails, ProblemStep, ProblemTransition, Problems};
+use super::{Assignment, ProblemDetails, ProblemStep, ProblemTransition, Problems};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use facts::text::counted;
@@ -175,18 +175,18 @@ pub fn steps(problems: &Problems, late: &[LateLine], now_unix_ms: i64) -> Vec<Pr
 
     let mut steps = Vec::new();
     let open = problems.open().find(|open| open.rule == RULE);
-    let (record, place, mut history) = match open {
-        Some(open) => (open.id, open.place, open.history.clone()),
+    let (record, assignment, mut history) = match open {
+        Some(open) => (open.id, open.assignment, open.history.clone()),
         None => {
             let text = "late events are arriving from the time without a connection";
             steps.push(ProblemStep::Opened {
                 rule: RULE,
                 subject: Element::Cluster,
                 // It is over, so it must wake nobody. What still lasts has a problem of its own.
-                said: ProblemDetails::new(Severity::Warning, text),
+                details: ProblemDetails::new(Severity::Warning, text),
             });
-            let place = Place::first(problems.last + 1);
-            (problems.last_record + 1, place, History::default())
+            let assignment = Assignment::first(problems.last + 1);
+            (problems.last_record + 1, assignment, History::default())
         }
     };
 
@@ -205,7 +205,7 @@ pub fn steps(problems: &Problems, late: &[LateLine], now_unix_ms: i64) -> Vec<Pr
 
     let transitions = steps.into_iter().map(|step| ProblemTransition {
         record,
-        place,
+        assignment,
         at_unix_ms: now_unix_ms,
         step,
     });
@@ -248,8 +248,8 @@ mod tests {
         apply(&mut problems, &steps);
         let open: Vec<_> = problems.open().collect();
         assert_eq!(open.len(), 1);
-        assert_eq!(open[0].said.severity, Severity::Warning);
-        expect!["reported late: pve-01, pve-02 lost quorum at about 2027-01-15 08:00 UTC, with 1 other kind of event"].assert_eq(&open[0].said.news.to_string());
+        assert_eq!(open[0].details.severity, Severity::Warning);
+        expect!["reported late: pve-01, pve-02 lost quorum at about 2027-01-15 08:00 UTC, with 1 other kind of event"].assert_eq(&open[0].details.news.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -290,7 +290,7 @@ mod tests {
         let mut problems = Problems::default();
         apply(&mut problems, &steps);
         let open = problems.open().next().unwrap();
-        expect!["reported late: pve-01, pve-08 had a network card that lost its carrier at about 2027-01-15 08:00 UTC"].assert_eq(&open.said.news.to_string());
+        expect!["reported late: pve-01, pve-08 had a network card that lost its carrier at about 2027-01-15 08:00 UTC"].assert_eq(&open.details.news.to_string());
     }
 
     #[test]

@@ -5,12 +5,12 @@
 //! [`ProblemWatch`] decides the next transitions. Its state need not be persisted: after a restart
 //! nothing is known about any node, so nothing closes.
 
+mod assignment;
 mod cause;
 mod cost;
 mod group;
 pub mod late;
 mod past;
-mod place;
 mod resolve;
 mod share;
 mod summary;
@@ -74,15 +74,16 @@ pub(crate) fn is_recent(since: i64, window_ms: i64, now: i64) -> bool {
 pub struct ProblemTransition {
     #[serde(alias = "fault")]
     pub record: RecordId,
-    /// The finding's place after this step.
-    pub place: Place,
+    /// The finding's assignment after this step.
+    #[serde(rename = "place")]
+    pub assignment: Assignment,
     pub at_unix_ms: i64,
     pub step: ProblemStep,
 }
 
 /// The problem that a finding is part of, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct Assignment {
     #[serde(alias = "incident")]
     pub problem: Number,
     pub role: Role,
@@ -91,8 +92,8 @@ pub struct Place {
     pub under: Option<RecordId>,
 }
 
-impl Place {
-    /// The place of the finding that opens a problem.
+impl Assignment {
+    /// The assignment of the finding that opens a problem.
     pub fn first(problem: Number) -> Self {
         Self::new(problem, Role::First)
     }
@@ -125,13 +126,20 @@ pub enum ProblemStep {
         #[serde(deserialize_with = "judge::rule::deserialize")]
         rule: RuleId,
         subject: Element,
-        said: ProblemDetails,
+        #[serde(rename = "said")]
+        details: ProblemDetails,
     },
     /// The finding is still open, and its details have changed.
-    Changed { said: ProblemDetails },
+    Changed {
+        #[serde(rename = "said")]
+        details: ProblemDetails,
+    },
     /// The finding was closed and reopens.
-    CameBack { said: ProblemDetails },
-    /// The finding has another place.
+    CameBack {
+        #[serde(rename = "said")]
+        details: ProblemDetails,
+    },
+    /// The finding has another assignment.
     Moved,
     /// The watchdog has reset an affected node, which has booted again.
     Reset { node: NodeName },
@@ -158,9 +166,9 @@ impl ProblemStep {
     /// The details that this step stores, if any.
     pub fn details(&self) -> Option<&ProblemDetails> {
         match self {
-            Self::Opened { said, .. } | Self::Changed { said } | Self::CameBack { said } => {
-                Some(said)
-            }
+            Self::Opened { details, .. }
+            | Self::Changed { details }
+            | Self::CameBack { details } => Some(details),
             Self::Moved | Self::Reset { .. } | Self::Closed { .. } | Self::Told { .. } => None,
         }
     }
@@ -211,7 +219,7 @@ impl ProblemDetails {
     /// Copies the stored part of a finding. `record` is the one that it continues.
     fn of(finding: &Finding, record: Option<&FindingRecord>) -> Self {
         let mut touched =
-            record.map_or_else(Touched::default, |record| record.said.touched.clone());
+            record.map_or_else(Touched::default, |record| record.details.touched.clone());
         touched.add(finding);
 
         let mut rests_on = BTreeSet::from_iter(finding.other_inputs.iter().cloned());
@@ -231,7 +239,7 @@ impl ProblemDetails {
             prediction: finding.prediction.clone(),
             recalls: finding.recalls.clone(),
             touched,
-            head_start_ms: record.map_or(0, |record| record.said.head_start_ms),
+            head_start_ms: record.map_or(0, |record| record.details.head_start_ms),
         }
     }
 }
@@ -303,13 +311,15 @@ impl CloseReason {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FindingRecord {
     pub id: RecordId,
-    pub place: Place,
-    /// The place that the finding had before it was attached to another problem.
-    pub former: Option<Place>,
+    #[serde(rename = "place")]
+    pub assignment: Assignment,
+    /// The assignment that the finding had before it was attached to another problem.
+    pub former: Option<Assignment>,
     #[serde(deserialize_with = "judge::rule::deserialize")]
     pub rule: RuleId,
     pub subject: Element,
-    pub said: ProblemDetails,
+    #[serde(rename = "said")]
+    pub details: ProblemDetails,
     pub opened_unix_ms: i64,
     /// `None` while the finding is open.
     pub closed_unix_ms: Option<i64>,
@@ -342,13 +352,16 @@ impl FindingRecord {
 
     /// Whether the finding is in this problem, or was until that became part of another one.
     pub fn is_part_of(&self, number: Number) -> bool {
-        self.place.problem == number || self.former.is_some_and(|place| place.problem == number)
+        self.assignment.problem == number
+            || self
+                .former
+                .is_some_and(|assignment| assignment.problem == number)
     }
 
     /// Whether the finding is in its problem only as an effect, or because it began during a
     /// cluster-wide finding.
     pub(crate) fn is_attached(&self) -> bool {
-        self.place.role == Role::Attached
+        self.assignment.role == Role::Attached
     }
 
     /// Whether the finding announces planned work.
@@ -363,7 +376,7 @@ impl FindingRecord {
 
     /// Whether this is a critical finding of the whole cluster.
     pub(crate) fn is_cluster_wide(&self) -> bool {
-        is_cluster_wide(self.rule, &self.subject, self.said.severity)
+        is_cluster_wide(self.rule, &self.subject, self.details.severity)
     }
 
     /// Whether a loss of quorum or of nodes is enough to account for this finding: it is about corosync,
@@ -373,8 +386,8 @@ impl FindingRecord {
 
         match self.subject {
             Element::Node(_) => {
-                let mut families = self.said.rests_on.iter().map(|(_, family)| family);
-                self.said.prediction.is_some()
+                let mut families = self.details.rests_on.iter().map(|(_, family)| family);
+                self.details.prediction.is_some()
                     || families.any(|family| [Agent, Cmap, Corosync, Ha, Members].contains(family))
             }
             Element::Cluster
@@ -395,7 +408,7 @@ impl FindingRecord {
     pub(crate) fn is_same_or_counterpart(&self, other: &Self) -> bool {
         self.id == other.id
             || (self.rule == other.rule
-                && self.place.problem == other.place.problem
+                && self.assignment.problem == other.assignment.problem
                 && self.subject.node().is_some()
                 && self.subject != other.subject
                 && self.subject.is_counterpart_of(&other.subject))
@@ -404,7 +417,7 @@ impl FindingRecord {
     /// Whether the words of this finding also describe `other`. Those of closed findings only say that
     /// they are over.
     pub(crate) fn shares_line_with(&self, other: &Self) -> bool {
-        let (own, others) = (&self.said, &other.said);
+        let (own, others) = (&self.details, &other.details);
         let is_same_news = own.severity == others.severity
             && own.values == others.values
             && own.prediction.is_some() == others.prediction.is_some();
@@ -416,7 +429,7 @@ impl FindingRecord {
 
     /// The key that orders findings from mild to bad: severity first, then urgency.
     pub(crate) fn rank(&self) -> (Severity, Urgency) {
-        (self.said.severity, self.rule.urgency)
+        (self.details.severity, self.rule.urgency)
     }
 
     /// The current finding of an open finding.
@@ -430,7 +443,7 @@ impl FindingRecord {
     /// The current news, which can be newer than the stored one.
     pub fn news<'a>(&'a self, findings: &'a [Finding]) -> &'a News {
         self.finding(findings)
-            .map_or(&self.said.news, |found| &found.news)
+            .map_or(&self.details.news, |found| &found.news)
     }
 
     /// The time at which the finding opened or last reopened.
@@ -455,23 +468,26 @@ impl FindingRecord {
 
     fn update_details(&mut self, at_unix_ms: i64, details: &ProblemDetails) {
         // Add no history line if only the evidence changed.
-        if self.said.news != details.news {
+        if self.details.news != details.news {
             self.add_line(at_unix_ms, details.news.to_string());
         }
-        self.said = details.clone();
+        self.details = details.clone();
     }
 
-    /// Changes the finding's problem or cause. An attached finding remembers its former place, so that
+    /// Changes the finding's problem or cause. An attached finding remembers its former assignment, so that
     /// it can return there.
-    fn move_to(&mut self, place: Place) {
-        if place.role != Role::Attached {
+    fn move_to(&mut self, assignment: Assignment) {
+        if assignment.role != Role::Attached {
             self.former = None;
         } else if !self.is_attached() {
-            self.former = Some(Place::new(self.place.problem, self.place.role));
+            self.former = Some(Assignment::new(
+                self.assignment.problem,
+                self.assignment.role,
+            ));
         }
 
-        self.place = place;
-        self.was_effect |= place.under.is_some();
+        self.assignment = assignment;
+        self.was_effect |= assignment.under.is_some();
     }
 
     /// Records the period that ends now. At the limit, the two oldest periods become one.
@@ -501,8 +517,8 @@ impl FindingRecord {
     /// Inserts a journal line that arrived late into the history, in chronological order.
     fn add_late_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
-        self.said.nodes.insert(node.clone());
-        self.said.news = self.history.news();
+        self.details.nodes.insert(node.clone());
+        self.details.news = self.history.news();
 
         self.add_line(at_unix_ms, format!("{node}: {words}"));
         let lines = self.lines.make_contiguous();
@@ -559,7 +575,7 @@ impl Problems {
     #[must_use]
     pub fn with_records(mut self, records: impl IntoIterator<Item = FindingRecord>) -> Self {
         for record in records {
-            advance_sequence(&mut self.last, record.place.problem);
+            advance_sequence(&mut self.last, record.assignment.problem);
             advance_sequence(&mut self.last_record, record.id);
             self.ids
                 .insert((record.rule, record.subject.clone()), record.id);
@@ -599,13 +615,13 @@ impl Problems {
     /// The historical values stored with all open findings, for
     /// [`health::cluster::Cluster::recall`].
     pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
-        self.open().flat_map(|open| &open.said.recalls)
+        self.open().flat_map(|open| &open.details.recalls)
     }
 
     /// The open findings that are direct effects of `cause`.
     pub fn under(&self, cause: RecordId) -> impl Iterator<Item = &FindingRecord> {
         self.open()
-            .filter(move |open| open.place.under == Some(cause))
+            .filter(move |open| open.assignment.under == Some(cause))
     }
 
     /// The open or closed finding of this rule and subject.
@@ -622,22 +638,22 @@ impl Problems {
     /// Applies one transition. An invalid one, such as for an unknown finding, changes nothing.
     pub fn apply(&mut self, transition: &ProblemTransition) {
         let (id, at) = (transition.record, transition.at_unix_ms);
-        advance_sequence(&mut self.last, transition.place.problem);
+        advance_sequence(&mut self.last, transition.assignment.problem);
         advance_sequence(&mut self.last_record, id);
 
         match &transition.step {
             ProblemStep::Opened {
                 rule,
                 subject,
-                said,
-            } => self.open_record(transition, *rule, subject, said),
-            ProblemStep::CameBack { said } => self.reopen_record(transition, said),
+                details,
+            } => self.open_record(transition, *rule, subject, details),
+            ProblemStep::CameBack { details } => self.reopen_record(transition, details),
             ProblemStep::Closed { why, impact } => self.close_record(id, at, *why, impact),
-            ProblemStep::Changed { said } => {
-                self.edit_open_record(id, |record| record.update_details(at, said))
+            ProblemStep::Changed { details } => {
+                self.edit_open_record(id, |record| record.update_details(at, details))
             }
             ProblemStep::Moved => {
-                self.edit_open_record(id, |record| record.move_to(transition.place))
+                self.edit_open_record(id, |record| record.move_to(transition.assignment))
             }
             ProblemStep::Reset { node } => self.edit_open_record(id, |record| {
                 record.resets.insert(node.clone());
@@ -670,15 +686,15 @@ impl Problems {
         let (id, at) = (transition.record, transition.at_unix_ms);
         let mut record = FindingRecord {
             id,
-            place: transition.place,
+            assignment: transition.assignment,
             former: None,
             rule,
             subject: subject.clone(),
-            said: details.clone(),
+            details: details.clone(),
             opened_unix_ms: at,
             closed_unix_ms: None,
             close_reason: None,
-            was_effect: transition.place.under.is_some(),
+            was_effect: transition.assignment.under.is_some(),
             resets: BTreeSet::new(),
             returns_unix_ms: VecDeque::new(),
             outages: VecDeque::new(),
@@ -705,8 +721,8 @@ impl Problems {
         record.closed_unix_ms = None;
         record.close_reason = None;
         record.was_effect = false;
-        record.move_to(transition.place);
-        record.said = details.clone();
+        record.move_to(transition.assignment);
+        record.details = details.clone();
         record.add_line(at, format!("again: {}", details.news));
         self.open.insert(id, record);
     }
@@ -731,7 +747,7 @@ impl Problems {
         );
 
         for effect in self.open.values_mut() {
-            effect.place.under.take_if(|cause| *cause == id);
+            effect.assignment.under.take_if(|cause| *cause == id);
         }
 
         self.add_closed(record, at);

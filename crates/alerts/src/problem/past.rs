@@ -53,7 +53,7 @@ impl FindingPast {
     fn last_explained_ms(&self, count: &Finding, problems: &Problems, now: Now) -> Option<u64> {
         let under = problems
             .open_record_for(count)
-            .and_then(|record| record.place.under);
+            .and_then(|record| record.assignment.under);
 
         let mut latest_ms = None;
         for (id, (last, found_ms)) in &self.last {
@@ -193,7 +193,7 @@ impl FindingPast {
         found: &'a BTreeSet<RecordId>,
     ) -> impl Iterator<Item = (RecordId, &'a (Finding, u64))> {
         self.last.iter().filter_map(move |(id, last)| {
-            let is_root = problems.open.get(id)?.place.under.is_none();
+            let is_root = problems.open.get(id)?.assignment.under.is_none();
             (is_root && !found.contains(id)).then_some((*id, last))
         })
     }

@@ -41,7 +41,7 @@ pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> Reco
         return works;
     }
 
-    let element = record.said.element.as_ref().unwrap_or(&record.subject);
+    let element = record.details.element.as_ref().unwrap_or(&record.subject);
     // The state of an HA manager is part of HA's status, even if the journal showed the finding.
     if let Element::Lrm(name) = element
         && !has_left_cluster(name, scene)
@@ -63,7 +63,7 @@ pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> Reco
     // A culprit, such as the interface of a VPN, is never seen to work. Its victims decide instead
     // (trial `repair-vpn-takes-route`).
     let mut victims = record
-        .said
+        .details
         .touched
         .elements
         .iter()
@@ -86,7 +86,7 @@ pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> Reco
         RecoveryState::Unconfirmed(words)
     } else if is_aggregate_element(element) {
         works
-    } else if record.said.severity == Severity::Critical || record.is_attached() {
+    } else if record.details.severity == Severity::Critical || record.is_attached() {
         // What was lost is back, and an effect is no problem of its own.
         RecoveryState::Works { remains: words }
     } else {
@@ -104,7 +104,7 @@ fn is_aggregate_element(element: &Element) -> bool {
 
 /// Whether the finding is the collector's record about a part of the cluster, such as a maintenance.
 fn is_record_about_cluster(record: &FindingRecord) -> bool {
-    record.said.rests_on.is_empty()
+    record.details.rests_on.is_empty()
         && !matches!(record.subject, Element::Collector(_) | Element::Agent(_))
 }
 
@@ -115,7 +115,7 @@ pub(super) fn missing_input_reason(record: &FindingRecord, scene: &Scene<'_>) ->
     }
 
     let (mut read, mut unread) = (BTreeSet::new(), Vec::new());
-    for (name, family) in &record.said.rests_on {
+    for (name, family) in &record.details.rests_on {
         // The other witnesses decide for a node that will never report again.
         if has_left_cluster(name, scene) {
             continue;
@@ -132,7 +132,7 @@ pub(super) fn missing_input_reason(record: &FindingRecord, scene: &Scene<'_>) ->
             return Some(why);
         }
     }
-    if read.is_empty() && !record.said.rests_on.is_empty() {
+    if read.is_empty() && !record.details.rests_on.is_empty() {
         return Some("no node that reported it is left".to_owned());
     }
     // A weak point of the whole cluster shows only if all nodes can be compared.

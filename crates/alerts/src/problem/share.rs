@@ -27,8 +27,8 @@ impl<'a> OpenRecordQuota<'a> {
     pub(super) fn from_problems(problems: &'a Problems) -> Self {
         let mut used = BTreeMap::new();
         for open in problems.open() {
-            let reporters = open.said.rests_on.iter().map(|(node, _)| node).collect();
-            let is_critical = open.said.severity == Severity::Critical;
+            let reporters = open.details.rests_on.iter().map(|(node, _)| node).collect();
+            let is_critical = open.details.severity == Severity::Critical;
             *used.entry((open.rule, is_critical, reporters)).or_default() += 1;
         }
         Self(used)

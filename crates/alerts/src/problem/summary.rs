@@ -44,7 +44,7 @@ impl Problems {
         let mut by_number: BTreeMap<Number, Vec<&FindingRecord>> = BTreeMap::new();
         for record in self.records() {
             by_number
-                .entry(record.place.problem)
+                .entry(record.assignment.problem)
                 .or_default()
                 .push(record);
         }
@@ -58,13 +58,13 @@ impl Problems {
     pub fn problem(&self, number: Number) -> Option<Problem<'_>> {
         let member = self
             .records()
-            .find(|record| record.place.problem == number)
+            .find(|record| record.assignment.problem == number)
             .or_else(|| self.records().find(|record| record.is_part_of(number)))?;
 
-        let current = member.place.problem;
+        let current = member.assignment.problem;
         let records = self
             .records()
-            .filter(|record| record.place.problem == current);
+            .filter(|record| record.assignment.problem == current);
         Problem::new(self, records.collect())
     }
 }
@@ -76,7 +76,7 @@ impl FindingRecord {
             .opened_unix_ms
             .saturating_sub_unsigned(CAUSE_SETTLES_MS);
         self.was_effect
-            && self.said.severity == Severity::Critical
+            && self.details.severity == Severity::Critical
             && self.opened_unix_ms >= earliest_ms
             && !lead.is_plan()
     }
@@ -110,7 +110,7 @@ impl<'a> Problem<'a> {
         })?;
 
         Some(Self {
-            number: lead.place.problem,
+            number: lead.assignment.problem,
             records,
             lead,
             cause: problems.root_of(lead),
@@ -187,7 +187,7 @@ impl<'a> Problem<'a> {
     pub fn hurt_guests(&self) -> Vec<HurtGuest> {
         let mut guests = Vec::new();
         for record in &self.records {
-            HurtGuest::add_to(&mut guests, &record.said.touched.guests);
+            HurtGuest::add_to(&mut guests, &record.details.touched.guests);
         }
         guests
     }
@@ -196,7 +196,7 @@ impl<'a> Problem<'a> {
     pub fn touched(&self) -> BTreeSet<Element> {
         let mut elements = BTreeSet::new();
         for record in &self.records {
-            let touched = &record.said.touched;
+            let touched = &record.details.touched;
             elements.insert(record.subject.clone());
             elements.extend(touched.elements.iter().cloned());
 
@@ -213,8 +213,8 @@ impl<'a> Problem<'a> {
 
     /// The numbers of the problems that have become part of this one.
     pub fn former_numbers(&self) -> Vec<Number> {
-        let places = self.records.iter().filter_map(|record| record.former);
-        let mut numbers = Vec::from_iter(places.map(|place| place.problem));
+        let assignments = self.records.iter().filter_map(|record| record.former);
+        let mut numbers = Vec::from_iter(assignments.map(|assignment| assignment.problem));
         numbers.sort_unstable();
         numbers.dedup();
         numbers
@@ -297,7 +297,7 @@ impl<'a> Problem<'a> {
         let has_changed = |name| changes.iter().any(|(node, _)| node == name);
         let explains_it = match root.subject.node() {
             Some(name) => name == node,
-            None => root.said.nodes.iter().all(has_changed),
+            None => root.details.nodes.iter().all(has_changed),
         };
         let is_symptom = root.finding(findings).is_some_and(|found| found.is_symptom);
         let is_repair_known = matches!(news.step, Some(Step::Run { .. }));
@@ -357,9 +357,9 @@ impl Line<'_> {
     pub fn severity(&self, findings: &[Finding]) -> Severity {
         let severities = self.records.iter().map(|record| {
             let found = record.finding(findings);
-            found.map_or(record.said.severity, |found| found.severity)
+            found.map_or(record.details.severity, |found| found.severity)
         });
-        severities.max().unwrap_or(self.first.said.severity)
+        severities.max().unwrap_or(self.first.details.severity)
     }
 
     /// Returns the current findings of the line as one.
@@ -382,7 +382,7 @@ impl Line<'_> {
     pub fn recovery(&self) -> String {
         let others = self.records.iter().skip(1);
         same_on(
-            &self.first.said.recovery,
+            &self.first.details.recovery,
             others.filter_map(|it| it.subject.node()),
         )
     }

@@ -84,9 +84,9 @@ impl Watched {
     }
 
     /// The id, rule and cause of each open finding.
-    fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
+    fn assigned(&self) -> Vec<(Number, &str, Option<Number>)> {
         let open = self.problems.open();
-        open.map(|open| (open.id, open.rule.name, open.place.under))
+        open.map(|open| (open.id, open.rule.name, open.assignment.under))
             .collect()
     }
 
@@ -281,7 +281,7 @@ fn recently_closed_problems_keep_their_numbers() {
             ProblemStep::Opened {
                 rule,
                 subject,
-                said: details,
+                details,
             },
             ProblemStep::Closed {
                 why,
@@ -290,7 +290,7 @@ fn recently_closed_problems_keep_their_numbers() {
         ] {
             problems.apply(&ProblemTransition {
                 record: number,
-                place: Place::first(number),
+                assignment: Assignment::first(number),
                 at_unix_ms,
                 step,
             });
@@ -361,10 +361,10 @@ fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
         (2, "bond-degraded", Some(1)),
         (3, "bond-degraded", Some(1)),
     ];
-    assert_eq!(watched.placed(), expect);
+    assert_eq!(watched.assigned(), expect);
     watched.found_for_s(25, &[other]);
     assert_eq!(
-        watched.placed(),
+        watched.assigned(),
         [(3, "bond-degraded", None)],
         "it stands by itself then"
     );
@@ -377,7 +377,7 @@ fn fault_that_begins_after_a_cause_ended_is_not_its_effect() {
     watched.found_for_s(5, &[switch, one]);
     watched.found_for_s(1, &[]);
     watched.found_for_s(4, &[other]);
-    assert!(watched.placed().contains(&(3, "bond-degraded", None)));
+    assert!(watched.assigned().contains(&(3, "bond-degraded", None)));
 }
 
 #[test]
@@ -395,7 +395,7 @@ fn replaced_problem_gets_the_cause_of_its_replacement() {
         (2, "switch-down", None),
         (3, "bond-degraded", Some(2)),
     ];
-    assert_eq!(watched.placed(), expect);
+    assert_eq!(watched.assigned(), expect);
 }
 
 #[test]
@@ -404,7 +404,7 @@ fn ended_fault_is_not_attributed_to_later_cause() {
     let (switch, [one, other]) = switch_and_bonds();
     watched.found_for_s(5, &[one]);
     watched.found_for_s(5, &[switch, other]);
-    assert!(watched.placed().contains(&(1, "bond-degraded", None)));
+    assert!(watched.assigned().contains(&(1, "bond-degraded", None)));
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn causes_never_form_a_cycle() {
             let under: BTreeMap<Number, Option<Number>> = watched
                 .problems
                 .open()
-                .map(|open| (open.id, open.place.under))
+                .map(|open| (open.id, open.assignment.under))
                 .collect();
             for number in under.keys() {
                 let above = |below: &Number| under.get(below).copied().flatten();
@@ -500,7 +500,7 @@ fn causes_never_form_a_cycle() {
                 assert!(
                     steps.count() <= under.len(),
                     "seed {seed}: {:#?}",
-                    watched.placed()
+                    watched.assigned()
                 );
             }
         }
@@ -540,7 +540,7 @@ fn flood_from_one_node_takes_only_its_own_share() {
     look(&mut watched);
     let count = |rule, node| {
         let open = watched.problems.open();
-        open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
+        open.filter(|it| it.rule == rule && it.details.nodes.contains(&name(node)))
             .count()
     };
     assert_eq!(count(rule::names::BOND_NO_MONITORING, "pve-01"), MAX_OPEN);

@@ -206,7 +206,7 @@ impl Ages {
 
         // If the cause is just becoming worse than both were, one message can tell of both.
         if let Some(record) = problems.open_record_for(cause) {
-            return cause.severity <= record.said.severity.max(finding.severity)
+            return cause.severity <= record.details.severity.max(finding.severity)
                 || found_for_ms >= finding.delay.ms().saturating_add(URGENT_CAUSE_SETTLES_MS);
         }
 
@@ -289,7 +289,7 @@ pub(crate) fn has_outlasted_delay(
     finding: Option<&Finding>,
     now: i64,
 ) -> bool {
-    let waits_ms = match (open.rule.urgency, open.said.severity, finding) {
+    let waits_ms = match (open.rule.urgency, open.details.severity, finding) {
         (Urgency::WeakPoint, ..) => return false,
         _ if open.is_history() => HISTORY_ARRIVES_MS,
         (Urgency::AtOnce, ..) => 0,
@@ -299,7 +299,7 @@ pub(crate) fn has_outlasted_delay(
         _ => WARNING_LASTS_MS,
     };
 
-    let left_ms = waits_ms.saturating_sub_unsigned(open.said.head_start_ms);
+    let left_ms = waits_ms.saturating_sub_unsigned(open.details.head_start_ms);
     !is_recent(open.since_unix_ms(), left_ms, now)
 }
 

@@ -8,15 +8,15 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::assignment::Assigner;
 use super::cause::CauseFinder;
 use super::cost::CostWatch;
 use super::past::FindingPast;
-use super::place::Placer;
 use super::resolve::{RecoveryState, assess_recovery, missing_input_reason};
 use super::share::OpenRecordQuota;
 use super::wait::{Ages, WINDOW_MS};
 use super::{
-    CloseReason, FindingRecord, Impact, Place, ProblemDetails, ProblemStep, ProblemTransition,
+    Assignment, CloseReason, FindingRecord, Impact, ProblemDetails, ProblemStep, ProblemTransition,
     Problems, RETURN_MS, RecordId, is_cluster_wide, is_recent,
 };
 use facts::name::NodeName;
@@ -101,10 +101,10 @@ struct Draft<'a> {
 
 impl Draft<'_> {
     /// Records a transition and applies it to the working copy of the problems.
-    fn push(&mut self, record: RecordId, place: Place, step: ProblemStep) {
+    fn push(&mut self, record: RecordId, assignment: Assignment, step: ProblemStep) {
         let transition = ProblemTransition {
             record,
-            place,
+            assignment,
             at_unix_ms: self.at_unix_ms,
             step,
         };
@@ -115,8 +115,8 @@ impl Draft<'_> {
     /// Adds steps that leave their findings in place.
     fn push_in_place(&mut self, steps: Vec<(RecordId, ProblemStep)>) {
         for (id, step) in steps {
-            if let Some(place) = self.problems.get(id).map(|record| record.place) {
-                self.push(id, place, step);
+            if let Some(assignment) = self.problems.get(id).map(|record| record.assignment) {
+                self.push(id, assignment, step);
             }
         }
     }
@@ -264,7 +264,7 @@ impl ProblemWatch {
     ) -> Vec<(RecordId, ProblemStep)> {
         let open = problems.open();
         let predictions =
-            Vec::from_iter(open.filter_map(|record| record.said.prediction.as_deref()));
+            Vec::from_iter(open.filter_map(|record| record.details.prediction.as_deref()));
 
         let mut steps = Vec::new();
         for node in self.costs.update(scene, &predictions) {
@@ -291,8 +291,8 @@ impl ProblemWatch {
                 finder.judged.insert(record.id);
                 let timers = self.timers.entry(record.id).or_default();
                 timers.set_recovery(None, now_ms);
-                if let Some(said) = timers.details_to_store(record, finding, now_ms) {
-                    changes.push((record.id, ProblemStep::Changed { said }));
+                if let Some(details) = timers.details_to_store(record, finding, now_ms) {
+                    changes.push((record.id, ProblemStep::Changed { details }));
                 }
             }
         }
@@ -311,8 +311,8 @@ impl ProblemWatch {
             });
             let timers = self.timers.entry(record.id).or_default();
             timers.set_recovery(Some(recovery), now_ms);
-            if let Some(said) = details_after_prediction(record, scene) {
-                changes.push((record.id, ProblemStep::Changed { said }));
+            if let Some(details) = details_after_prediction(record, scene) {
+                changes.push((record.id, ProblemStep::Changed { details }));
             }
 
             // Planned work that can no longer be confirmed must stop hiding its effects.
@@ -333,7 +333,7 @@ impl ProblemWatch {
         finder: &CauseFinder<'_>,
         scene: &Scene<'_>,
     ) -> RecoveryState {
-        if record.place.under.is_none()
+        if record.assignment.under.is_none()
             && let Some(last) = self.past.last_finding(record)
             && let Some(successor) = finder.successor(last)
             && problems.open_record_for(successor).is_none()
@@ -341,7 +341,7 @@ impl ProblemWatch {
             return RecoveryState::Unconfirmed(successor.news.cause.clone());
         }
 
-        let is_recounting = record.said.is_count
+        let is_recounting = record.details.is_count
             && self.began.is_some_and(|(at_ms, last)| {
                 record.id <= last && scene.now.mono_ms < at_ms.saturating_add(RATE_WINDOW_MS)
             });
@@ -362,7 +362,7 @@ impl ProblemWatch {
         scene: &Scene<'_>,
     ) {
         let mut ready = self.ready_findings(&draft.problems, finder, scene);
-        // A finding needs the place of its cause, and of a cluster-wide finding.
+        // A finding needs the assignment of its cause, and of a cluster-wide finding.
         ready.sort_by_cached_key(|finding| {
             let is_wide = is_cluster_wide(finding.rule, &finding.subject, finding.severity);
             (finder.causes.cause_of(finding).is_some(), !is_wide)
@@ -377,27 +377,27 @@ impl ProblemWatch {
                 continue;
             }
             let earlier = earlier.filter(|record| can_reopen(record, scene));
-            let place = self
-                .placer(draft, finder, &long_absent)
-                .place_new(finding, earlier);
+            let assignment = self
+                .assigner(draft, finder, &long_absent)
+                .assign_new(finding, earlier);
 
             // A finding that returns in another problem is a new one, so that both keep their history.
-            let earlier = earlier.filter(|record| record.place.problem == place.problem);
-            let mut said = ProblemDetails::of(finding, earlier);
-            said.head_start_ms = self.ages.lasted_ms(finding, scene.now.mono_ms);
+            let earlier = earlier.filter(|record| record.assignment.problem == assignment.problem);
+            let mut details = ProblemDetails::of(finding, earlier);
+            details.head_start_ms = self.ages.lasted_ms(finding, scene.now.mono_ms);
             let (id, step) = match earlier {
-                Some(record) => (record.id, ProblemStep::CameBack { said }),
+                Some(record) => (record.id, ProblemStep::CameBack { details }),
                 None => {
                     let (rule, subject) = (finding.rule, finding.subject.clone());
                     let step = ProblemStep::Opened {
                         rule,
                         subject,
-                        said,
+                        details,
                     };
                     (problems.last_record + 1, step)
                 }
             };
-            draft.push(id, place, step);
+            draft.push(id, assignment, step);
             finder.judged.insert(id);
 
             let timers = Timers {
@@ -462,20 +462,27 @@ impl ProblemWatch {
 
             let timers = self.timers.entry(id).or_default();
             let since_ms = *timers.leaves_ms.get_or_insert(now_ms);
-            if record.place.under.is_some() && now_ms < since_ms.saturating_add(LEAVES_MS) {
+            if record.assignment.under.is_some() && now_ms < since_ms.saturating_add(LEAVES_MS) {
                 continue;
             }
             timers.leaves_ms = None;
 
-            let mut place = record.place;
+            let mut assignment = record.assignment;
             if let Some(cause) = under.and_then(|cause| problems.get(cause)) {
                 let is_cycle = problems.cause_chain(cause).any(|above| above.id == id);
                 if is_cycle {
                     continue;
                 }
-                place = record.place_in(cause.place.problem);
+                assignment = record.assignment_in(cause.assignment.problem);
             }
-            draft.push(id, Place { under, ..place }, ProblemStep::Moved);
+            draft.push(
+                id,
+                Assignment {
+                    under,
+                    ..assignment
+                },
+                ProblemStep::Moved,
+            );
         }
     }
 
@@ -518,7 +525,7 @@ impl ProblemWatch {
         // A finding that is still found has no recovery state.
         timers.recovery.as_ref()?;
 
-        let (inputs, gone) = (&record.said.rests_on, &scene.cluster.gone);
+        let (inputs, gone) = (&record.details.rests_on, &scene.cluster.gone);
         if !inputs.is_empty() && inputs.iter().all(|(node, _)| gone.contains(node)) {
             return Some(CloseReason::NodeGone);
         }
@@ -569,9 +576,9 @@ impl ProblemWatch {
         // A warning that lasts for weeks is not the cause of every crash meanwhile.
         let mut nodes = BTreeSet::new();
         for member in problems.records() {
-            let is_member = member.id == record.id || member.place.under == Some(record.id);
-            if is_member && member.said.severity == Severity::Critical {
-                nodes.extend(&member.said.nodes);
+            let is_member = member.id == record.id || member.assignment.under == Some(record.id);
+            if is_member && member.details.severity == Severity::Critical {
+                nodes.extend(&member.details.nodes);
             }
         }
 
@@ -592,7 +599,7 @@ impl ProblemWatch {
         // Effects follow their causes.
         let open = draft.problems.open();
         let mut order =
-            Vec::from_iter(open.map(|record| (record.place.under.is_some(), record.id)));
+            Vec::from_iter(open.map(|record| (record.assignment.under.is_some(), record.id)));
         order.sort_unstable();
 
         for (_, id) in order {
@@ -602,22 +609,22 @@ impl ProblemWatch {
             let timers = self.timers.get(&id);
             let is_ending = timers.is_some_and(|timers| timers.missing_ms.is_some());
 
-            let place = self
-                .placer(draft, finder, &long_absent)
-                .place_open(record, is_ending);
-            if place != record.place {
-                draft.push(id, place, ProblemStep::Moved);
+            let assignment = self
+                .assigner(draft, finder, &long_absent)
+                .assign_open(record, is_ending);
+            if assignment != record.assignment {
+                draft.push(id, assignment, ProblemStep::Moved);
             }
         }
     }
 
-    fn placer<'a>(
+    fn assigner<'a>(
         &'a self,
         draft: &'a Draft<'_>,
         finder: &'a CauseFinder<'a>,
         long_absent: &'a BTreeSet<RecordId>,
-    ) -> Placer<'a> {
-        Placer {
+    ) -> Assigner<'a> {
+        Assigner {
             problems: &draft.problems,
             finder,
             past: &self.past,
@@ -671,9 +678,9 @@ impl Timers {
             return Some(current);
         }
 
-        (current.touched != record.said.touched).then(|| ProblemDetails {
+        (current.touched != record.details.touched).then(|| ProblemDetails {
             touched: current.touched,
-            ..record.said.clone()
+            ..record.details.clone()
         })
     }
 
@@ -685,13 +692,13 @@ impl Timers {
         delay: Delay,
         now_ms: u64,
     ) -> bool {
-        if record.said == *current {
+        if record.details == *current {
             self.pending_text = None;
             return false;
         }
 
-        let is_minor = record.said.severity == current.severity
-            && record.said.prediction.is_some() == current.prediction.is_some();
+        let is_minor = record.details.severity == current.severity
+            && record.details.prediction.is_some() == current.prediction.is_some();
         let is_soon = self
             .changed_ms
             .is_some_and(|last_ms| now_ms < last_ms.saturating_add(CHANGES_EVERY_MS));
@@ -700,7 +707,8 @@ impl Timers {
         }
 
         // Harm can come and go while its cause stays, as that of a loop does.
-        let ends_harm = current.severity == Severity::Info && record.said.severity > Severity::Info;
+        let ends_harm =
+            current.severity == Severity::Info && record.details.severity > Severity::Info;
         let least = if ends_harm {
             Delay::LASTING
         } else {
@@ -739,23 +747,23 @@ impl Timers {
 
 /// Returns the details of a vanished finding, once its prediction has ended.
 fn details_after_prediction(record: &FindingRecord, scene: &Scene<'_>) -> Option<ProblemDetails> {
-    let prediction = record.said.prediction.as_ref()?;
+    let prediction = record.details.prediction.as_ref()?;
     let news = prediction.outcome(scene.cluster, scene.now, &record.resets)?;
     Some(ProblemDetails {
         news,
         prediction: None,
-        ..record.said.clone()
+        ..record.details.clone()
     })
 }
 
 /// Whether a watchdog reset of this node belongs in the finding's history.
 fn is_affected_by_reset(record: &FindingRecord, node: &NodeName) -> bool {
-    let prediction = record.said.prediction.as_ref();
+    let prediction = record.details.prediction.as_ref();
     record.is_cluster_wide()
         || prediction.is_some_and(|prediction| prediction.boot_ids.contains_key(node))
-        || (record.said.severity == Severity::Critical
+        || (record.details.severity == Severity::Critical
             && !record.is_attached()
-            && record.said.nodes.contains(node))
+            && record.details.nodes.contains(node))
 }
 
 /// Whether the finding closed so recently that a returning finding reopens it.

@@ -150,7 +150,7 @@ impl Lab {
         let mut records = self.problems.open();
         threads.all(|(_, thread)| thread.is_over)
             && records.all(|record| {
-                record.said.severity == Severity::Info || record.opened_unix_ms <= began_unix_ms
+                record.details.severity == Severity::Info || record.opened_unix_ms <= began_unix_ms
             })
     }
 
@@ -301,7 +301,7 @@ impl Lab {
 
         let mut named = BTreeSet::new();
         for first in ids.into_iter().filter_map(|id| self.problems.get(id)) {
-            let problem = self.problems.problem(first.place.problem).unwrap();
+            let problem = self.problems.problem(first.assignment.problem).unwrap();
             for record in problem.line_of(first).records {
                 named.extend(elements_of(record, findings, self.simulator.site()));
             }

@@ -237,7 +237,7 @@ fn mute_needs_a_problem_and_delays_its_alerts() {
         .open()
         .find(|fault| fault.rule.name == "bond-degraded")
         .unwrap()
-        .place
+        .assignment
         .problem;
 
     assert_eq!(
@@ -324,7 +324,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
     let open = view.problems.open();
     let open = open.filter(|open| open.rule == judge::rule::names::BOND_DEGRADED);
-    open.map(|open| open.place.problem).collect()
+    open.map(|open| open.assignment.problem).collect()
 }
 
 #[test]

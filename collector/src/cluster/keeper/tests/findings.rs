@@ -99,7 +99,7 @@ fn check_numbers(problems: &alerts::problem::Problems, seed: u64) {
     assert_eq!(numbers.len(), all().count(), "seed {seed}");
     let subjects: BTreeSet<_> = all().map(|one| (one.rule, one.subject.clone())).collect();
     assert_eq!(subjects.len(), all().count(), "seed {seed}");
-    assert!(all().all(|one| one.place.problem <= problems.last()));
+    assert!(all().all(|one| one.assignment.problem <= problems.last()));
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn delayed_append_does_not_duplicate_a_problem() {
     assert_eq!(open(&mut harness), [1, 2]);
     let problems = harness.ledger.snapshot_now(&cluster()).unwrap();
     let problems = problems.kept.problems;
-    let sentence = |number| problems.get(number).unwrap().said.news.to_string();
+    let sentence = |number| problems.get(number).unwrap().details.news.to_string();
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
     assert_eq!(harness.kept_numbers("pve-02"), [1, 2, 3]);

@@ -44,7 +44,7 @@ fn late_sentences(harness: &mut KeeperHarness) -> Vec<String> {
     let problems = harness.view().problems;
     let all = problems.open().chain(problems.closed());
     let late = all.filter(|one| one.rule == judge::rule::names::LATE_HISTORY);
-    late.map(|one| one.said.news.to_string()).collect()
+    late.map(|one| one.details.news.to_string()).collect()
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn late_event_is_reported_once_as_history() {
     assert!(
         view.problems
             .closed()
-            .any(|one| one.said.news.to_string() == sentences[0])
+            .any(|one| one.details.news.to_string() == sentences[0])
     );
 }
 

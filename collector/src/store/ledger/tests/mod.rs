@@ -68,19 +68,19 @@ fn decision(number: u64, events: Vec<TakenEvent>) -> Arc<Decision> {
 }
 
 fn opened(number: u64) -> ProblemTransition {
-    let said = ProblemDetails {
+    let details = ProblemDetails {
         nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
         rests_on: BTreeSet::from([(NodeName::new("pve-02").unwrap(), Family::Bonds)]),
         ..ProblemDetails::new(Severity::Warning, number.to_string())
     };
     ProblemTransition {
         record: number,
-        place: alerts::problem::Place::first(number),
+        assignment: alerts::problem::Assignment::first(number),
         at_unix_ms: 5_000,
         step: ProblemStep::Opened {
             rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Guest(u32::try_from(number).unwrap()),
-            said,
+            details,
         },
     }
 }
@@ -89,7 +89,7 @@ fn closed(number: u64) -> ProblemTransition {
     let why = CloseReason::NotFoundAnyMore;
     ProblemTransition {
         record: number,
-        place: alerts::problem::Place::first(number),
+        assignment: alerts::problem::Assignment::first(number),
         at_unix_ms: 6_000,
         step: ProblemStep::Closed {
             why,

@@ -56,7 +56,7 @@ impl AlertPipeline {
 
     pub(super) fn mute_all(&mut self) {
         let open = self.chat.problems.open();
-        for problem in Vec::from_iter(open.map(|record| record.place.problem)) {
+        for problem in Vec::from_iter(open.map(|record| record.assignment.problem)) {
             let muted = self.chat.mute_with(&self.findings, problem, 600 * MIN);
             assert!(matches!(muted, Ok(()) | Err(MuteRefusal::ResetPending(_))));
         }

@@ -54,9 +54,9 @@ impl AlertHarness {
     }
 
     fn change(&mut self, edit: fn(&mut ProblemDetails)) {
-        let mut said = self.problems.get(1).unwrap().said.clone();
-        edit(&mut said);
-        self.step(1, problem::ProblemStep::Changed { said });
+        let mut details = self.problems.get(1).unwrap().details.clone();
+        edit(&mut details);
+        self.step(1, problem::ProblemStep::Changed { details });
     }
 
     fn is_muted(&self, number: Number) -> bool {

@@ -174,11 +174,11 @@ impl Run {
         self.resolved += 1;
         let record = self.pipeline.chat.problems.get(message.record).unwrap();
         assert!(!record.is_open(), "seed {}: {message:#?}", self.seed);
-        if record.said.rests_on.is_empty() {
+        if record.details.rests_on.is_empty() {
             return;
         }
 
-        let element = record.said.element.as_ref().unwrap_or(&record.subject);
+        let element = record.details.element.as_ref().unwrap_or(&record.subject);
         let scene = self.pipeline.cluster.scene();
         let health = scene.health();
         let status = health.status(element);
@@ -212,7 +212,8 @@ impl Run {
         let chat = &self.pipeline.chat;
         for record in chat.problems.open() {
             assert!(
-                record.rule.urgency == Urgency::WeakPoint || record.said.severity == Severity::Info,
+                record.rule.urgency == Urgency::WeakPoint
+                    || record.details.severity == Severity::Info,
                 "seed {}: {record:#?} {:?}",
                 self.seed,
                 self.pipeline.watch.unconfirmed()

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use super::cause::CauseFinder;
 use super::past::FindingPast;
 use super::{
-    FindingRecord, Number, Place, Problems, RecordId, Role, is_acute, is_cluster_wide, is_recent,
+    Assignment, FindingRecord, Number, Problems, RecordId, Role, is_acute, is_cluster_wide,
+    is_recent,
 };
 use health::element::Element;
 use judge::finding::{Finding, Severity};
@@ -29,7 +30,7 @@ const SAME_TIME_MS: u64 = 60_000;
 /// `ports_of_a_node_are_one_problem_only_if_they_fail_together`).
 const SAME_MOMENT_MS: u64 = 10_000;
 
-pub(super) struct Placer<'a> {
+pub(super) struct Assigner<'a> {
     pub(super) problems: &'a Problems,
     pub(super) finder: &'a CauseFinder<'a>,
     pub(super) past: &'a FindingPast,
@@ -38,17 +39,21 @@ pub(super) struct Placer<'a> {
     pub(super) now_unix_ms: i64,
 }
 
-impl Placer<'_> {
-    /// Places a finding that opens a problem. `earlier` is its recently closed finding.
-    pub(super) fn place_new(&self, finding: &Finding, earlier: Option<&FindingRecord>) -> Place {
+impl Assigner<'_> {
+    /// Assigns a finding that opens a problem. `earlier` is its recently closed finding.
+    pub(super) fn assign_new(
+        &self,
+        finding: &Finding,
+        earlier: Option<&FindingRecord>,
+    ) -> Assignment {
         let cause = self
             .finder
             .current_or_past_cause(finding, self.problems, self.past)
             .and_then(|id| self.problems.get(id));
 
-        // The problem that takes the finding in, as an effect or as a bystander.
+        // The problem that takes the finding in, as an effect or only because of its time.
         let host = match cause {
-            Some(cause) => Some(cause.place.problem),
+            Some(cause) => Some(cause.assignment.problem),
             // The cause of a cluster-wide finding is part of its problem, and keeps that
             // afterwards. Votes that are lowered by hand outlast the loss of quorum (scenario
             // `expected-one`).
@@ -56,38 +61,38 @@ impl Placer<'_> {
                 .cluster_wide_problem_for(finding, self.now_unix_ms)
                 .filter(|number| self.problem_explained_by(finding) != Some(*number)),
         };
-        let own_place = earlier
+        let own_assignment = earlier
             .filter(|record| !record.is_attached())
-            .map(|record| record.place);
+            .map(|record| record.assignment);
 
-        let place = match (host, own_place) {
+        let assignment = match (host, own_assignment) {
             (Some(host), Some(own)) if host == own.problem => own,
-            (Some(host), _) => Place::new(host, Role::Attached),
+            (Some(host), _) => Assignment::new(host, Role::Attached),
             (None, Some(own)) => own,
             (None, None) => self.join_or_open(self.problem_of_same_problem(finding)),
         };
-        Place {
+        Assignment {
             under: cause.map(|cause| cause.id),
-            ..place
+            ..assignment
         }
     }
 
     /// Returns where an open finding belongs now. One that is ending stays in its problem.
-    pub(super) fn place_open(&self, record: &FindingRecord, is_ending: bool) -> Place {
+    pub(super) fn assign_open(&self, record: &FindingRecord, is_ending: bool) -> Assignment {
         let root = self.problems.root_of(record);
         if root.id != record.id {
-            return record.place_in(root.place.problem);
+            return record.assignment_in(root.assignment.problem);
         }
 
         let found = record.finding(self.finder.findings);
         let cluster_wide = found
             .and_then(|finding| self.cluster_wide_problem_for(finding, record.since_unix_ms()));
         if let Some(cluster_wide) = cluster_wide {
-            return record.place_in(cluster_wide);
+            return record.assignment_in(cluster_wide);
         }
 
         if !record.is_attached() || is_ending || self.is_in_cluster_wide_problem(record) {
-            return record.place;
+            return record.assignment;
         }
 
         // It has outlasted what it was attached to.
@@ -102,16 +107,16 @@ impl Placer<'_> {
 
     fn is_in_cluster_wide_problem(&self, record: &FindingRecord) -> bool {
         is_acute(record.rule)
-            && self
-                .cluster_wide_record()
-                .is_some_and(|cluster_wide| cluster_wide.place.problem == record.place.problem)
+            && self.cluster_wide_record().is_some_and(|cluster_wide| {
+                cluster_wide.assignment.problem == record.assignment.problem
+            })
     }
 
-    /// Returns a place in the given problem, or else in a new one.
-    fn join_or_open(&self, problem: Option<Number>) -> Place {
+    /// Returns an assignment to the given problem, or else to a new one.
+    fn join_or_open(&self, problem: Option<Number>) -> Assignment {
         match problem {
-            Some(number) => Place::new(number, Role::Peer),
-            None => Place::first(self.problems.last + 1),
+            Some(number) => Assignment::new(number, Role::Peer),
+            None => Assignment::first(self.problems.last + 1),
         }
     }
 
@@ -121,7 +126,7 @@ impl Placer<'_> {
             .or_else(|| self.problem_made_worse_by(finding))
             .or_else(|| self.problem_of_counterpart(finding, self.now_unix_ms))
             .or_else(|| self.problem_of_other_port(finding))
-            .or_else(|| self.precursor_problem(finding))
+            .or_else(|| self.first_critical_problem(finding))
     }
 
     /// Returns the oldest critical finding of the whole cluster.
@@ -146,13 +151,13 @@ impl Placer<'_> {
         };
 
         let earliest_ms = cluster_wide.since_unix_ms().saturating_sub(before_ms);
-        (since_unix_ms >= earliest_ms).then_some(cluster_wide.place.problem)
+        (since_unix_ms >= earliest_ms).then_some(cluster_wide.assignment.problem)
     }
 
     /// The open findings that are problems by themselves.
     fn root_records(&self) -> impl Iterator<Item = &FindingRecord> {
         let open = self.problems.open();
-        open.filter(|record| !record.is_attached() && record.place.under.is_none())
+        open.filter(|record| !record.is_attached() && record.assignment.under.is_none())
     }
 
     /// The root findings that began recently enough to be the first sign of a larger problem.
@@ -170,7 +175,7 @@ impl Placer<'_> {
         }
 
         self.recent_root_records()
-            .map(|record| record.place.problem)
+            .map(|record| record.assignment.problem)
             .find(|number| self.explains_all_roots(finding, *number))
     }
 
@@ -178,7 +183,7 @@ impl Placer<'_> {
     fn explains_all_roots(&self, finding: &Finding, problem: Number) -> bool {
         let (finder, problems) = (self.finder, self.problems);
         self.root_records()
-            .filter(|record| record.place.problem == problem)
+            .filter(|record| record.assignment.problem == problem)
             .all(|record| finder.explains(finding, record, problems, self.past))
     }
 
@@ -194,10 +199,10 @@ impl Placer<'_> {
         let milder = self.root_records().find(|record| {
             is_acute(record.rule)
                 && record.subject == finding.subject
-                && record.said.severity < finding.severity
+                && record.details.severity < finding.severity
                 && record.finding(self.finder.findings).is_none()
         });
-        milder.map(|record| record.place.problem)
+        milder.map(|record| record.assignment.problem)
     }
 
     /// Returns a problem in which another node got the same finding at about this time.
@@ -224,7 +229,7 @@ impl Placer<'_> {
                 other = self.past.last_finding(record);
             }
             if other.is_some_and(|other| other.is_same_fault(finding)) {
-                return Some(record.place.problem);
+                return Some(record.assignment.problem);
             }
         }
         None
@@ -240,41 +245,41 @@ impl Placer<'_> {
 
         for record in self.recent_root_records() {
             let is_alike =
-                record.rule == finding.rule && record.said.severity == Severity::Critical;
+                record.rule == finding.rule && record.details.severity == Severity::Critical;
             let is_on_node = matches!(&record.subject, Element::Iface(other, _) if other == node);
             let age_ms = record.since_unix_ms().abs_diff(self.now_unix_ms);
             if is_alike && is_on_node && age_ms <= SAME_MOMENT_MS {
-                return Some(record.place.problem);
+                return Some(record.assignment.problem);
             }
         }
         None
     }
 
     /// Returns the critical problem with which a cluster-wide finding began.
-    fn precursor_problem(&self, finding: &Finding) -> Option<Number> {
+    fn first_critical_problem(&self, finding: &Finding) -> Option<Number> {
         if !is_cluster_wide(finding.rule, &finding.subject, finding.severity) {
             return None;
         }
 
         let sign = self.recent_root_records().find(|record| {
-            record.said.severity == Severity::Critical && !self.long_absent.contains(&record.id)
+            record.details.severity == Severity::Critical && !self.long_absent.contains(&record.id)
         });
-        sign.map(|record| record.place.problem)
+        sign.map(|record| record.assignment.problem)
     }
 }
 
 impl FindingRecord {
-    /// Returns the place of this finding if it must be in the given problem.
-    pub(super) fn place_in(&self, problem: Number) -> Place {
+    /// Returns the assignment of this finding if it must be in the given problem.
+    pub(super) fn assignment_in(&self, problem: Number) -> Assignment {
         let role = match self.former {
-            _ if self.place.problem == problem => self.place.role,
+            _ if self.assignment.problem == problem => self.assignment.role,
             Some(former) if former.problem == problem => former.role,
             _ => Role::Attached,
         };
-        Place {
+        Assignment {
             problem,
             role,
-            ..self.place
+            ..self.assignment
         }
     }
 }
