@@ -188,7 +188,7 @@ impl Survey {
     fn add_node(&mut self, name: &NodeName, visit: Visit) {
         let facts = NodeFacts::of_snapshot(&visit.report, visit.skew_ms, self.now);
         self.cluster.apply(name, facts, self.now);
-        self.cluster.recall_last_working(name, &visit.report);
+        self.cluster.restore_last_working(name, &visit.report);
         self.background.restarts.extend(visit.restart);
     }
 

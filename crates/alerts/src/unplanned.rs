@@ -33,7 +33,7 @@ impl UnplannedShutdown {
                 continue;
             }
 
-            for (node, remembered) in &record.details.recalls {
+            for (node, remembered) in &record.details.remembered {
                 let RememberedValue::GoingDown(going) = remembered else {
                     continue;
                 };
@@ -154,7 +154,7 @@ mod tests {
         fixture.cluster = Cluster::default();
         fixture.connection("pve-02", ConnectionState::NeverHeard);
         fixture.cluster.nodes.remove(&name("pve-02"));
-        fixture.cluster.recall(problems.recalls());
+        fixture.cluster.restore(problems.remembered());
         fixture.advance_s(1);
         let mut watch = ProblemWatch::default();
         assert_eq!(unplanned(&fixture, &mut watch, &mut problems), listed);
@@ -167,7 +167,7 @@ mod tests {
         assert_eq!(unplanned(&fixture, &mut watch, &mut problems), []);
         let going = &fixture.cluster.nodes[&name("pve-02")].past.going_down;
         assert!(going.is_none());
-        let mut recalls = problems.recalls();
-        assert!(recalls.any(|(_, recall)| matches!(recall, RememberedValue::GoingDown(_))));
+        let mut remembered = problems.remembered();
+        assert!(remembered.any(|(_, value)| matches!(value, RememberedValue::GoingDown(_))));
     }
 }

@@ -263,7 +263,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("ruleset", |text| {
         let native = parse::ruleset::nftables::parse(text, false);
         for ruleset in native.into_iter().chain([parse::ruleset::iptables::parse(text)]) {
-            let _ = ruleset.obstructions("vmbr0", true);
+            let _ = ruleset.filtering_of("vmbr0", true);
         }
     }),
     ("sdn", |text| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use facts::name::IfaceName;
 use facts::network::filters::{BridgeFilter, FIREWALL_BRIDGE, FilterTool, Filters, future_twin};
 use facts::network::link::Link;
-use facts::parse::ruleset::{Obstruction, Ruleset, iptables, nftables};
+use facts::parse::ruleset::{BridgeFiltering, Ruleset, iptables, nftables};
 use facts::report::reading::Reading;
 use ipnet::IpNet;
 use jiff::Timestamp;
@@ -25,7 +25,7 @@ const LEGACY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_LEGACY_BYTES: u64 = 8 << 20;
 
 /// What is known of a ruleset that could not be read. It can drop anything.
-const UNREAD: Obstruction = Obstruction {
+const UNREAD: BridgeFiltering = BridgeFiltering {
     drops_all: false,
     is_for_ip: true,
     dropped: 0,
@@ -47,7 +47,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Filters> {
     for (bridge, calls_ip) in bridges(host, &links) {
         for (tool, ruleset) in &rulesets {
             let found = match ruleset {
-                Some(ruleset) => ruleset.obstructions(&bridge, calls_ip),
+                Some(ruleset) => ruleset.filtering_of(&bridge, calls_ip),
                 None if calls_ip || *tool == FilterTool::Nftables => vec![UNREAD],
                 None => Vec::new(),
             };

@@ -152,7 +152,7 @@ impl RuleEngine {
         {
             self.has_recalled = true;
             runs_rules = true;
-            self.cluster.recall(problems.recalls());
+            self.cluster.restore(problems.remembered());
         }
 
         let scene = self

@@ -201,8 +201,12 @@ pub struct ProblemDetails {
     pub prediction: Option<Box<Prediction>>,
     /// The historical values that the rule compared with, such as a port's best speed. They are
     /// stored here because the collector loses its history on restart.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub recalls: BTreeSet<(NodeName, RememberedValue)>,
+    #[serde(
+        rename = "recalls",
+        default,
+        skip_serializing_if = "BTreeSet::is_empty"
+    )]
+    pub remembered: BTreeSet<(NodeName, RememberedValue)>,
     #[serde(default)]
     pub touched: Touched,
     /// The time for which it had lasted when it opened, here or at other places. That counts towards its
@@ -237,7 +241,7 @@ impl ProblemDetails {
             is_count: finding.last_event_ms.is_some(),
             element: finding.ends_with.clone(),
             prediction: finding.prediction.clone(),
-            recalls: finding.recalls.clone(),
+            remembered: finding.remembered.clone(),
             touched,
             head_start_ms: record.map_or(0, |record| record.details.head_start_ms),
         }
@@ -613,9 +617,9 @@ impl Problems {
     }
 
     /// The historical values stored with all open findings, for
-    /// [`health::cluster::Cluster::recall`].
-    pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
-        self.open().flat_map(|open| &open.details.recalls)
+    /// [`health::cluster::Cluster::restore`].
+    pub fn remembered(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
+        self.open().flat_map(|open| &open.details.remembered)
     }
 
     /// The open findings that are direct effects of `cause`.

@@ -23,7 +23,7 @@ impl AwaitedGuests {
         *self == Self::default()
     }
 
-    pub(super) fn recall(&mut self, guest: u32) {
+    pub(super) fn restore(&mut self, guest: u32) {
         self.awaited.get_or_insert_default().insert(guest);
     }
 

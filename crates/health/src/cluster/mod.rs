@@ -20,11 +20,11 @@ mod outage;
 mod past;
 mod port_use;
 pub mod settings;
-mod talk;
 #[cfg(any(test, feature = "testing"))]
 pub mod tested_testing;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+mod traffic_history;
 pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,7 +88,8 @@ pub struct Cluster {
     pub monitoring: Monitoring,
     /// Historical values, such as a port's best speed, that were restored from open problems for
     /// nodes that have not reported yet.
-    pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
+    #[serde(rename = "recalled")]
+    pub to_restore: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
     #[serde(skip)]
     pub cache: Cache,
 }
@@ -124,12 +125,12 @@ impl Cluster {
 
         let mut cluster = Self::default();
         cluster.apply(name, seen, now);
-        cluster.recall_last_working(name, report);
+        cluster.restore_last_working(name, report);
         cluster
     }
 
     /// Restores the speeds that a node's agent has remembered, for a cluster without history.
-    pub fn recall_last_working(&mut self, name: &NodeName, report: &NodeReport) {
+    pub fn restore_last_working(&mut self, name: &NodeName, report: &NodeReport) {
         let cards = report.agent.known().into_iter();
         let speeds = cards
             .flat_map(|agent| &agent.last_working)
@@ -137,7 +138,7 @@ impl Cluster {
                 let (port, best_mbps) = (card.name.clone(), card.speed_mbps?);
                 Some((name.clone(), RememberedValue::Speed { port, best_mbps }))
             });
-        self.recall(&Vec::from_iter(speeds));
+        self.restore(&Vec::from_iter(speeds));
     }
 
     /// Stores the current facts of one node and updates its history.
@@ -151,8 +152,8 @@ impl Cluster {
             .entry(node.clone())
             .or_insert_with(|| Arc::new(Node::new(node.clone())));
         let kept = Arc::make_mut(kept);
-        for recall in self.recalled.remove(node).unwrap_or_default() {
-            Arc::make_mut(&mut kept.past).recall(&recall);
+        for value in self.to_restore.remove(node).unwrap_or_default() {
+            Arc::make_mut(&mut kept.past).restore(&value);
         }
         kept.apply(seen, now);
         self.cache.update(kept, now);
@@ -161,19 +162,19 @@ impl Cluster {
 
     /// Restores historical values, such as a port's best speed, from open problems after a
     /// collector restart.
-    pub fn recall<'a>(
+    pub fn restore<'a>(
         &mut self,
-        recalls: impl IntoIterator<Item = &'a (NodeName, RememberedValue)>,
+        remembered: impl IntoIterator<Item = &'a (NodeName, RememberedValue)>,
     ) {
-        for (node, recall) in recalls {
+        for (node, value) in remembered {
             match self.nodes.get_mut(node) {
                 Some(node) => {
-                    Arc::make_mut(&mut Arc::make_mut(node).past).recall(recall);
+                    Arc::make_mut(&mut Arc::make_mut(node).past).restore(value);
                     self.cache = Cache::default();
                 }
                 None => {
-                    let later = self.recalled.entry(node.clone()).or_default();
-                    later.insert(recall.clone());
+                    let later = self.to_restore.entry(node.clone()).or_default();
+                    later.insert(value.clone());
                 }
             }
         }

@@ -112,7 +112,7 @@ impl Node {
 
     /// Replaces the node's facts with `seen`, and records their changes in its history.
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
-        // Update the history also if a shutdown is recorded: one restored by `recall` may already
+        // Update the history also if a shutdown is recorded: a restored one may already
         // be over.
         if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
             let past = Arc::make_mut(&mut self.past);

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::awaited::AwaitedGuests;
 use super::settings::{self, Setting, SettingChange};
-use super::talk::{BridgeVlan, HeardStations, Talks};
+use super::traffic_history::{BridgeVlan, CardHistories, HeardStations};
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
 use facts::corosync::cmap::Cmap;
@@ -517,8 +517,12 @@ pub struct NodePast {
     /// Ceph's last answer, while it gives none. Its networks are needed to explain that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_ceph: Option<Box<Ceph>>,
-    #[serde(default, skip_serializing_if = "Talks::is_empty")]
-    pub talks: Talks,
+    #[serde(
+        rename = "talks",
+        default,
+        skip_serializing_if = "CardHistories::is_empty"
+    )]
+    pub card_histories: CardHistories,
     #[serde(default, skip_serializing_if = "HeardStations::is_empty")]
     pub heard: HeardStations,
     /// The networks in which the last guest that came lost its answers.
@@ -591,8 +595,8 @@ impl NodePast {
 
     /// Restores a historical value after a collector restart. Values observed since the restart
     /// take precedence.
-    pub(super) fn recall(&mut self, recall: &RememberedValue) {
-        match recall {
+    pub(super) fn restore(&mut self, value: &RememberedValue) {
+        match value {
             RememberedValue::Speed { port, best_mbps } => {
                 let past = self.ports.entry(port.clone()).or_default();
                 past.best_speed_mbps = past.best_speed_mbps.max(Some(*best_mbps));
@@ -618,9 +622,9 @@ impl NodePast {
                     .get_or_insert(0);
             }
             RememberedValue::Answered { gateway } => drop(self.answering.insert(*gateway)),
-            RememberedValue::CutOff { card } => self.talks.recall_cut_off(card),
+            RememberedValue::CutOff { card } => self.card_histories.restore_cut_off(card),
             RememberedValue::FailedMove(network) => drop(self.failed_moves.insert(network.clone())),
-            RememberedValue::Awaited { guest } => self.awaited.recall(*guest),
+            RememberedValue::Awaited { guest } => self.awaited.restore(*guest),
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());
             }
@@ -707,12 +711,12 @@ impl NodePast {
 
     fn learn_guest_traffic(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         // Agents of 0.1.0 send no counts.
-        let talk = match seen.guest_traffic() {
+        let history = match seen.guest_traffic() {
             Some(_) => Family::GuestTraffic,
             None => Family::GuestPorts,
         };
-        if has_new_fact(talk, before, seen) {
-            self.talks.learn(seen, now.mono_ms);
+        if has_new_fact(history, before, seen) {
+            self.card_histories.learn(seen, now.mono_ms);
             self.heard.learn(seen, now.mono_ms);
         }
         if let (Some(was), Some(is)) = (before.filters(), seen.filters())

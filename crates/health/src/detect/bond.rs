@@ -106,7 +106,7 @@ fn lacking_ports(
         most: all,
     };
     let mut fault = Fault::of_link(node.name(), &bond.name, kind, bond.family)
-        .recalling(node.name(), Some(most));
+        .remembering(node.name(), Some(most));
     if rests_on_file {
         fault = fault.seen_by([node.name()], Family::Interfaces);
     }

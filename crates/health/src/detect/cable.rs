@@ -117,7 +117,7 @@ fn mark(
             if was_routed(end.node, &end.link.name) {
                 let port = end.link.name.clone();
                 fault
-                    .recalls
+                    .remembered
                     .push((end.node.name().clone(), RememberedValue::Routed { port }));
             }
         }

@@ -78,8 +78,8 @@ fn slow_heartbeats(world: &World<'_>) -> Option<Fault> {
 
     // Ceph lists only the slow pairs.
     let mut located = Located::default();
-    located.blame_common_parties(&probes);
-    let hosts = BTreeSet::from_iter(probes.iter().flat_map(Probe::parties).cloned());
+    located.blame_common_endpoints(&probes);
+    let hosts = BTreeSet::from_iter(probes.iter().flat_map(Probe::endpoints).cloned());
     let only = hosts.first().filter(|_| hosts.len() == 1).cloned();
     let blamed = located.drops.into_keys().next().or(only);
 

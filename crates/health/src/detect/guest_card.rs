@@ -45,19 +45,19 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 
 /// Shows the guests that have lost their answers. A single one that has only fallen silent is no news.
 fn unanswered(node: &FreshNode<'_>, purpose: &Purpose, network: &GuestNetwork) -> Option<Fault> {
-    let is_doubt = network.sign.is_doubt();
+    let is_doubtful = network.sign.is_doubtful();
     let mut cards = Vec::from_iter(&network.troubled);
-    cards.retain(|card| is_doubt || (card.asks && card.was_steady));
+    cards.retain(|card| is_doubtful || (card.asks && card.was_steady));
 
     let at = Element::Need(node.name().clone(), purpose.clone());
     let trouble = CardTrouble::Unanswered {
         asks: cards.iter().any(|card| card.asks),
-        is_doubt,
+        is_doubtful,
     };
     let mut fault = of_cards(node, at, trouble, cards.iter().map(|card| &card.port))?;
     for card in cards.iter().filter(|card| card.asks && card.was_steady) {
         let card = card.port.name.clone();
-        fault = fault.recalling(node.name(), Some(RememberedValue::CutOff { card }));
+        fault = fault.remembering(node.name(), Some(RememberedValue::CutOff { card }));
     }
     Some(fault)
 }

@@ -17,7 +17,7 @@ use crate::topology::locate::Loss;
 use crate::topology::tested::{End, Scope, ServerFault};
 use crate::topology::{Graph, Need, PortId, Stack};
 use crate::world::guest_network::Sign;
-use crate::world::place::{Blame, Extent, Place};
+use crate::world::place::{Blame, FaultyPart, Place};
 use crate::world::usage::is_idle_storage;
 use crate::world::{World, port};
 use facts::network::stack::Failover;
@@ -188,7 +188,7 @@ fn add_server(
         .iter_mut()
         .filter(|place| bond.is_some_and(|bond| place.element() == bond.element()))
     {
-        if let Extent::Servers { addresses, .. } = &mut place.extent {
+        if let FaultyPart::Servers { addresses, .. } = &mut place.part {
             addresses.push(address);
             place.alternatives.extend(storage.map(Element::Storage));
             place
@@ -198,7 +198,7 @@ fn add_server(
         }
     }
 
-    let extent = Extent::Servers {
+    let part = FaultyPart::Servers {
         addresses: vec![address],
         storage: storage.take_if(|_| bond.is_none()),
         is_certain: server.is_certain,
@@ -206,7 +206,7 @@ fn add_server(
     let ends = BTreeMap::from_iter(server.ends.iter().map(|end| (end.clone(), server.loss)));
     places.push(Place {
         alternatives: storage.map(Element::Storage).into_iter().collect(),
-        ..Place::new(extent, ends)
+        ..Place::new(part, ends)
     });
 }
 
@@ -225,8 +225,8 @@ fn suspect_bond<'a>(graph: &Graph, fault: &'a ServerFault) -> Option<&'a End> {
 
 fn fault_at(world: &World<'_>, place: Place, is_needed: bool) -> Fault {
     let graph = &*world.graph;
-    let servers = match &place.extent {
-        Extent::Servers { addresses, .. } => addresses.clone(),
+    let servers = match &place.part {
+        FaultyPart::Servers { addresses, .. } => addresses.clone(),
         _ => Vec::new(),
     };
 
@@ -304,15 +304,15 @@ fn classify(graph: &Graph, place: &Place, stacks: &[&Stack]) -> Trouble {
         return Trouble::Narrow(*bytes);
     }
 
-    if let Extent::Port(plug) = &place.extent {
-        if let Some(detour) = tested.detours.get(&plug.id)
+    if let FaultyPart::Port(cabled) = &place.part {
+        if let Some(detour) = tested.detours.get(&cabled.id)
             && place.ends.keys().all(|end| end.scope == Scope::Own)
         {
             return Trouble::Detour(detour.clone());
         }
 
         let mut bonds = stacks.iter().filter_map(|stack| stack.bond());
-        if bonds.any(|bond| bond.bond == plug.id.1 && bond.failover == Failover::Blind) {
+        if bonds.any(|bond| bond.bond == cabled.id.1 && bond.failover == Failover::Blind) {
             return Trouble::BlindBond;
         }
     }
@@ -322,7 +322,7 @@ fn classify(graph: &Graph, place: &Place, stacks: &[&Stack]) -> Trouble {
         Trouble::Lossy
     } else if place.is_in_tunnels() {
         Trouble::Tunnels
-    } else if matches!(place.extent, Extent::Servers { .. }) {
+    } else if matches!(place.part, FaultyPart::Servers { .. }) {
         Trouble::ServerLost
     } else if passes_others
         && place

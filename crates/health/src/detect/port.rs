@@ -113,7 +113,7 @@ pub(super) fn link_fault(
 
     Fault {
         last_event_ms,
-        ..Fault::of_link(node.name(), name, kind, seen_in).recalling(node.name(), speed)
+        ..Fault::of_link(node.name(), name, kind, seen_in).remembering(node.name(), speed)
     }
 }
 

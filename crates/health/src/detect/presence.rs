@@ -16,7 +16,7 @@ use crate::world::membership::{
     VoteMargin, agreed_membership, has_corosync_ended, has_member, lacks_corosync, lacks_quorum,
     names,
 };
-use crate::world::presence::Standing;
+use crate::world::presence::Liveness;
 
 /// The longest time that a shutdown and a boot take. After that, the node's absence is unexpected
 /// (scenario `shut-down-and-forgotten`). The number is a judgement. The price: a node that does not
@@ -83,7 +83,7 @@ fn missing_members(world: &World<'_>, faults: &mut Vec<Fault>) {
     for node in &world.nodes {
         if has_corosync_ended(node)
             && !node.is_absent(Family::CorosyncConf)
-            && world.presence(node.name()).standing == Standing::Running
+            && world.presence(node.name()).liveness == Liveness::Running
         {
             faults.push(leaving(node.name(), false).seen_by([node.name()], Family::Corosync));
         }
@@ -92,7 +92,7 @@ fn missing_members(world: &World<'_>, faults: &mut Vec<Fault>) {
 
 fn silent_agents(world: &World<'_>, faults: &mut Vec<Fault>) {
     let all = Vec::from_iter(world.enrolled().map(|node| &node.name));
-    let is_unseen = |name: &NodeName| world.presence(name).standing == Standing::Unseen;
+    let is_unseen = |name: &NodeName| world.presence(name).liveness == Liveness::Unseen;
     if all.len() > 1 && all.iter().all(|name| is_unseen(name)) {
         let kind = Kind::Presence(PresenceFault::OutOfSight(all.len()));
         faults.push(Fault::new(Element::Cluster, kind).seen_by(all, Family::Agent));
@@ -105,7 +105,7 @@ fn silent_agents(world: &World<'_>, faults: &mut Vec<Fault>) {
 
     for name in all {
         let is_alone = world.cluster.nodes.len() == 1 && is_unseen(name);
-        if is_alone || world.presence(name).standing == Standing::AgentSilent {
+        if is_alone || world.presence(name).liveness == Liveness::AgentSilent {
             let kind = Kind::Presence(PresenceFault::AgentSilent {
                 is_alone,
                 card: agent_card_without_corosync(world, name),
@@ -161,7 +161,7 @@ fn shutdown(world: &World<'_>, node: &Node) -> Option<Fault> {
 
     let remembered = announced.cloned().map(RememberedValue::GoingDown);
     let fault = Fault::on_node(&node.name, Kind::Presence(fault), Family::Power);
-    Some(fault.recalling(&node.name, remembered))
+    Some(fault.remembering(&node.name, remembered))
 }
 
 /// Returns the nodes that the quorate partition had already lost before this one's shutdown.
@@ -204,5 +204,7 @@ fn hung_shutdown(node: &FreshNode<'_>) -> Option<Fault> {
         units: units.map(str::to_owned).collect(),
     });
     let remembered = RememberedValue::Stalled { since_unix_ms };
-    Some(Fault::on_node(node.name(), kind, Family::Power).recalling(node.name(), Some(remembered)))
+    Some(
+        Fault::on_node(node.name(), kind, Family::Power).remembering(node.name(), Some(remembered)),
+    )
 }

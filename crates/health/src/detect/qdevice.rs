@@ -9,7 +9,7 @@ use crate::fault::{Fault, Kind, QdeviceFault};
 use crate::world::World;
 use crate::world::membership::reforming_ms;
 
-enum Lack {
+enum QdeviceFailure {
     NotRunning,
     NoVote,
 }
@@ -26,8 +26,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             continue;
         };
         match lack_of_vote(corosync, device.is_some()) {
-            Some(Lack::NotRunning) => stopped.push(node.name().clone()),
-            Some(Lack::NoVote) => unheard.push(node.name().clone()),
+            Some(QdeviceFailure::NotRunning) => stopped.push(node.name().clone()),
+            Some(QdeviceFailure::NoVote) => unheard.push(node.name().clone()),
             None => votes_for_others = true,
         }
 
@@ -54,7 +54,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 
 /// Returns why the node lacks the vote. Corosync's flags are `A` alive, `V` voting, `NA` not alive,
 /// `NV` not voting, `NR` not registered.
-fn lack_of_vote(corosync: &Corosync, is_configured: bool) -> Option<Lack> {
+fn lack_of_vote(corosync: &Corosync, is_configured: bool) -> Option<QdeviceFailure> {
     let device = corosync.qdevice.as_ref();
 
     // Corosync lists a removed device, with no votes to cast, until it restarts.
@@ -66,11 +66,11 @@ fn lack_of_vote(corosync: &Corosync, is_configured: bool) -> Option<Lack> {
     let text = qdevice_flags(corosync);
     let flags = Vec::from_iter(text.split(',').map(str::trim));
     if flags.contains(&"NA") || (is_configured && flags.contains(&"NR")) {
-        return Some(Lack::NotRunning);
+        return Some(QdeviceFailure::NotRunning);
     }
 
     let withholds = !has_nothing_to_cast && device.is_some_and(|device| device.votes == Some(0));
-    (withholds || flags.contains(&"NV")).then_some(Lack::NoVote)
+    (withholds || flags.contains(&"NV")).then_some(QdeviceFailure::NoVote)
 }
 
 /// Returns corosync's flags for the QDevice on this node, such as `A,V,NMW`.

@@ -25,7 +25,7 @@ use crate::world::membership::{
     corosync_failure, has_corosync_ended, is_quorate, lacks_corosync, lacks_quorum, member, names,
 };
 use crate::world::place::Place;
-use crate::world::presence::Standing;
+use crate::world::presence::Liveness;
 use crate::world::votes::{forced_quorum, is_just_forced, listed_votes};
 use crate::world::{World, qdevice};
 
@@ -112,7 +112,7 @@ fn losses(world: &World<'_>) -> Vec<Fault> {
 
     let listed = world.nodelist().into_iter().flat_map(names);
     let mut down = Vec::from_iter(listed.map(|(_, name)| name));
-    down.retain(|name| world.presence(name).standing == Standing::Down);
+    down.retain(|name| world.presence(name).liveness == Liveness::Down);
 
     let (extent, delay) = (
         LossExtent::Cluster { down },

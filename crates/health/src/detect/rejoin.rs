@@ -23,7 +23,7 @@ use crate::fault::{Fault, HostFault, Kind, Protocol, RejoinFault, RejoinProblem,
 use crate::world::configured::next_boot_network_config;
 use crate::world::{World, membership};
 
-/// The kinds of facts that the outlooks of reporting nodes follow from, besides their addresses.
+/// The kinds of facts that the forecasts of reporting nodes follow from, besides their addresses.
 const INPUTS: [Family; 4] = [
     Family::Corosync,
     Family::CorosyncConf,

@@ -22,7 +22,7 @@ use crate::topology::{GraphNode, Need, PathState};
 use crate::world::World;
 use crate::world::knet;
 use crate::world::membership::id_of;
-use crate::world::place::{Extent, Place};
+use crate::world::place::{FaultyPart, Place};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     dead_gateways(world, faults);
@@ -64,7 +64,7 @@ fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
         let nodes = Vec::from_iter(ends.keys().map(|end| end.node.clone()));
         let is_certain = nodes.len() > 1;
         let place = Place::new(
-            Extent::Servers {
+            FaultyPart::Servers {
                 addresses: vec![gateway],
                 storage: None,
                 is_certain,
@@ -90,7 +90,7 @@ fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
             let answered = RememberedValue::Answered { gateway };
             fault = fault
                 .seen_by([node.name()], Family::Tests)
-                .recalling(node.name(), Some(answered));
+                .remembering(node.name(), Some(answered));
         }
         faults.push(fault);
     }
@@ -113,15 +113,15 @@ fn unrouted_cable(world: &World<'_>) -> Option<Fault> {
     }
 
     let nodes = BTreeSet::from_iter(ends.keys().map(|end| end.node.clone()));
-    let extent = match nodes.len() {
+    let part = match nodes.len() {
         0 | 1 => return None,
-        2 => Extent::Cable(ends.keys().next()?.port_id()),
-        _ => Extent::Between,
+        2 => FaultyPart::Cable(ends.keys().next()?.port_id()),
+        _ => FaultyPart::Between,
     };
-    let fault = PathFault::new(Trouble::Unrouted, Place::new(extent, ends.clone()));
+    let fault = PathFault::new(Trouble::Unrouted, Place::new(part, ends.clone()));
     let mut fault = Fault::new(fault.place.element(), Kind::Path(fault));
     for End { node, port, .. } in ends.into_keys() {
-        fault = fault.recalling(&node, Some(RememberedValue::Routed { port }));
+        fault = fault.remembering(&node, Some(RememberedValue::Routed { port }));
     }
     Some(fault.seen_by(&nodes, Family::Routes))
 }
@@ -182,7 +182,7 @@ fn unreachable_card(world: &World<'_>, name: &NodeName, node: &GraphNode) -> Opt
     }
 
     let place = Place::new(
-        Extent::Port(world.plug(&card.port_id())),
+        FaultyPart::Port(world.cabled_port(&card.port_id())),
         BTreeMap::from([(card, Loss::All)]),
     );
     let fault = PathFault {

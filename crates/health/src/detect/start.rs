@@ -53,12 +53,15 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 
 fn fault(node: &FreshNode<'_>, start: StartFault) -> Fault {
     let name = node.name();
-    let mut recalls = Vec::new();
+    let mut remembered = Vec::new();
     for (guest, _) in &start.guests {
-        recalls.push((name.clone(), RememberedValue::Awaited { guest: guest.id }));
+        remembered.push((name.clone(), RememberedValue::Awaited { guest: guest.id }));
     }
 
     let fault =
         Fault::on_node(name, Kind::Start(start), Family::Tasks).seen_by([name], Family::Guests);
-    Fault { recalls, ..fault }
+    Fault {
+        remembered,
+        ..fault
+    }
 }

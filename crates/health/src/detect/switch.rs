@@ -202,7 +202,7 @@ fn fault(
         let switch = port.past.remembered_switch(port.iface);
         fault = fault
             .seen_by([port.node], family)
-            .recalling(port.node, Some(switch));
+            .remembering(port.node, Some(switch));
     }
 
     if fault.witnesses.is_empty() {

@@ -36,9 +36,9 @@ pub enum BootFault {
         /// The bonds and bridges that lack a port now, if that is the only reason.
         incomplete: Vec<IfaceName>,
     },
-    /// The problems of its kernel, cards, boot loader and units that have one outlook.
+    /// The problems of its kernel, cards, boot loader and units that have one forecast.
     Setup {
-        outlook: Outlook,
+        forecast: BootForecast,
         problems: Vec<BootProblem>,
         is_upgrading: bool,
     },
@@ -53,7 +53,7 @@ pub enum BootFault {
         stranded: BTreeSet<Guest>,
     },
     /// Old connections work, and new ones fail.
-    Connections(Vec<Blockage>),
+    Connections(Vec<BlockedServer>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl BootChange {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Blockage {
+pub struct BlockedServer {
     pub client: NodeName,
     pub purpose: Purpose,
     pub server: SocketAddr,
@@ -100,7 +100,7 @@ pub struct StartFault {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outlook {
+pub enum BootForecast {
     Fails,
     MightFail,
     /// The next boot is not affected, as far as the node can tell.
@@ -111,12 +111,12 @@ pub enum Outlook {
 pub struct BootProblem {
     /// It stays the same if the words change, so that an acceptance does.
     pub id: u32,
-    pub outlook: Outlook,
+    pub forecast: BootForecast,
     pub text: String,
     pub step: Step,
 }
 
-impl Outlook {
+impl BootForecast {
     pub(crate) fn fails_if(is_certain: bool) -> Self {
         match is_certain {
             true => Self::Fails,
@@ -133,7 +133,7 @@ impl Outlook {
     ) -> BootProblem {
         BootProblem {
             id: fnv1a(key.join("/").as_bytes()),
-            outlook: self,
+            forecast: self,
             text: text.into(),
             step: step.into(),
         }
@@ -155,7 +155,7 @@ impl BootFault {
             // The old connections to a server that has just died look well for some seconds.
             Self::Connections(_) => (CONNECTION_BLOCKED, Cause, Delay::LASTING),
             Self::Setup {
-                outlook,
+                forecast,
                 is_upgrading,
                 ..
             } => {
@@ -163,10 +163,10 @@ impl BootFault {
                     true => UPGRADE,
                     false => Delay::SPREAD,
                 };
-                match outlook {
-                    Outlook::Fails => (BOOT_WOULD_FAIL, Cause, delay),
-                    Outlook::MightFail => (BOOT_AT_RISK, Cause, delay),
-                    Outlook::WeakPoint => (BOOT_WEAK_POINT, Hint, delay),
+                match forecast {
+                    BootForecast::Fails => (BOOT_WOULD_FAIL, Cause, delay),
+                    BootForecast::MightFail => (BOOT_AT_RISK, Cause, delay),
+                    BootForecast::WeakPoint => (BOOT_WEAK_POINT, Hint, delay),
                 }
             }
         };

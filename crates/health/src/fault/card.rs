@@ -36,7 +36,7 @@ pub enum CardTrouble {
         /// False if they have only fallen silent.
         asks: bool,
         /// Whether their network is not seen to work either.
-        is_doubt: bool,
+        is_doubtful: bool,
     },
     /// Other nodes have stopped hearing them, while their neighbours get answers.
     Unheard,
@@ -72,9 +72,9 @@ impl CardFault {
             CardTrouble::PeerMissing { .. } => (VXLAN_PEER_MISSING, Impairs, Delay::LASTING),
             // The neighbours of an unheard guest are often about to lose their answers too.
             CardTrouble::Unheard => (GUEST_CUT_OFF, Impairs, Delay::LASTING),
-            CardTrouble::Unanswered { is_doubt: true, .. } => {
-                (GUEST_UNANSWERED, Minor, Delay::LASTING)
-            }
+            CardTrouble::Unanswered {
+                is_doubtful: true, ..
+            } => (GUEST_UNANSWERED, Minor, Delay::LASTING),
             CardTrouble::Unanswered { .. } => (GUEST_UNANSWERED, Harmless, Delay::LASTING),
         };
         Profile::new(rule, Cause, effect, delay)

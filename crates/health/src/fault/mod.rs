@@ -91,7 +91,7 @@ pub struct Fault {
     /// The readings that show it. It is over only when they have been repeated.
     pub witnesses: Vec<(NodeName, Family)>,
     /// The past values that show it. A collector needs them to find it again after a restart.
-    pub recalls: Vec<(NodeName, RememberedValue)>,
+    pub remembered: Vec<(NodeName, RememberedValue)>,
     /// The monotonic time of the latest event, if the fault is a count of past events, such as flaps.
     /// If that time is unknown, it is the earliest possible one.
     pub last_event_ms: Option<u64>,
@@ -202,7 +202,7 @@ impl Fault {
             at,
             kind,
             witnesses: Vec::new(),
-            recalls: Vec::new(),
+            remembered: Vec::new(),
             last_event_ms: None,
         }
     }
@@ -227,8 +227,8 @@ impl Fault {
     }
 
     #[must_use]
-    pub(crate) fn recalling(mut self, node: &NodeName, value: Option<RememberedValue>) -> Self {
-        self.recalls
+    pub(crate) fn remembering(mut self, node: &NodeName, value: Option<RememberedValue>) -> Self {
+        self.remembered
             .extend(value.map(|value| (node.clone(), value)));
         self
     }

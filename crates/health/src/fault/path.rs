@@ -13,7 +13,7 @@ use crate::topology::locate::Figures;
 use crate::topology::tested::Detour;
 use crate::world::delay::Delay;
 use crate::world::knet::NodePair;
-use crate::world::place::{Extent, Place};
+use crate::world::place::{FaultyPart, Place};
 use crate::world::transfer::Transfer;
 
 crate::rules! {
@@ -201,8 +201,8 @@ impl PathFault {
     fn delay_of_tests(&self) -> Delay {
         let is_located = self.place.is_at_ends
             || matches!(
-                self.place.extent,
-                Extent::Servers {
+                self.place.part,
+                FaultyPart::Servers {
                     storage: Some(_),
                     ..
                 }
@@ -294,7 +294,7 @@ impl KnetFault {
     /// Returns those nodes of one of its connections at which the fault can be.
     pub(crate) fn suspects_in<'p>(&self, pair: &'p NodePair) -> Vec<&'p NodeName> {
         let mut nodes = vec![&pair.one, &pair.other];
-        if let Extent::Node(node) = &self.place.extent {
+        if let FaultyPart::Node(node) = &self.place.part {
             nodes.retain(|name| node == *name);
         } else if self.place.is_at_ends {
             nodes.retain(|name| self.place.ends.keys().any(|end| end.node == **name));

@@ -14,7 +14,7 @@ use super::{
 use crate::element::purpose::Purpose;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
 use facts::network::link::Link;
-use facts::network::planned::Doubt;
+use facts::network::planned::RiskyOption;
 use facts::network::view::NodeView;
 
 /// The effect of applying a node's network files, by `ifreload -a` or at a boot.
@@ -25,7 +25,7 @@ pub struct Change {
     pub conflicts: Vec<(IpAddr, NodeName)>,
     /// Ports that the files name and that do not exist, each after its bond or bridge.
     pub missing_ports: Vec<(String, String)>,
-    pub doubts: Vec<Doubt>,
+    pub risky_options: Vec<RiskyOption>,
     /// The addresses in the files that the node does not have now.
     pub new_addresses: Vec<IpAddr>,
     /// The defects that the node's needs would have afterwards, also if they have them now.
@@ -196,7 +196,7 @@ impl Change {
             && self.harms.is_empty()
             && self.conflicts.is_empty()
             && self.missing_ports.is_empty()
-            && self.doubts.is_empty()
+            && self.risky_options.is_empty()
     }
 
     /// Whether it certainly costs the node its quorum, a vital need or its management address.
@@ -207,7 +207,7 @@ impl Change {
     /// Whether it can do any harm. A port that a file has long named, and that is missing, does none.
     pub fn is_risky(&self, is_pending: bool) -> bool {
         let lacks_port = is_pending && !self.missing_ports.is_empty();
-        lacks_port || !self.harms.is_empty() || !self.doubts.is_empty()
+        lacks_port || !self.harms.is_empty() || !self.risky_options.is_empty()
     }
 
     /// Whether a reload cuts off running guests, although they would work after a boot.
@@ -332,14 +332,14 @@ pub(super) fn compare(
     graph: &Graph,
     name: &NodeName,
     after: &[Need],
-    doubts: &[Doubt],
+    risky_options: &[RiskyOption],
 ) -> Option<Vec<Harm>> {
     let node = graph.nodes.get(name)?;
     let comparison = Comparison {
         graph,
         name,
         node,
-        doubts,
+        risky_options,
     };
 
     let mut harms = Vec::new();
@@ -458,7 +458,7 @@ struct Comparison<'a> {
     graph: &'a Graph,
     name: &'a NodeName,
     node: &'a GraphNode,
-    doubts: &'a [Doubt],
+    risky_options: &'a [RiskyOption],
 }
 
 impl Comparison<'_> {
@@ -632,10 +632,13 @@ impl Comparison<'_> {
             return None;
         }
 
-        let mut doubts = self.doubts.iter().filter(|doubt| doubt.changes_tag_type());
-        doubts.find_map(|doubt| {
+        let mut risky_options = self
+            .risky_options
+            .iter()
+            .filter(|risky| risky.changes_tag_type());
+        risky_options.find_map(|risky| {
             let mut interfaces = new.through.iter();
-            interfaces.find(|name| name.as_str() == doubt.interface)
+            interfaces.find(|name| name.as_str() == risky.interface)
         })
     }
 

@@ -339,7 +339,7 @@ impl Prediction {
     /// Returns the predicted change, with the harms that depend on the other nodes' paths added.
     fn complete_change(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
         let mut change = self.change.clone();
-        let mut harms = change::compare(graph, name, &self.needs, &change.doubts)?;
+        let mut harms = change::compare(graph, name, &self.needs, &change.risky_options)?;
         harms.retain(|harm| match &harm.kind {
             change::HarmKind::OtherPorts { ports, is_certain } => {
                 *is_certain || !ports.iter().all(|port| self.reset_cards.contains(port))
@@ -422,7 +422,7 @@ impl NodeTrace {
         change.add_conflicts(node.name(), &view, directory);
         change.add_lost_tags(&self.needs, links, &view);
         change.missing_ports.clone_from(&planned.missing_ports);
-        change.doubts.clone_from(&planned.doubts);
+        change.risky_options.clone_from(&planned.risky_options);
         change.new_addresses = change::new_addresses(links, &view);
 
         let needs = self.trace_needs(node, &view, directory);

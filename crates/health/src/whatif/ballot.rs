@@ -136,24 +136,24 @@ fn simulate_vote(
     };
 
     let after = Forecast::new(voters.with_qdevice(device)).step(&event);
-    let outlook = after
+    let forecast = after
         .ok()
         .and_then(|after| after.partitions().into_iter().next());
-    let Some(outlook) = outlook else {
+    let Some(forecast) = forecast else {
         return unknown_vote("this case cannot be simulated");
     };
 
-    let partition = &outlook.partition;
+    let partition = &forecast.partition;
     Vote {
         votes: partition.votes,
         expected: partition.expected,
         needed: partition.quorum,
-        quorate: match (outlook.certain, partition.quorate) {
+        quorate: match (forecast.certain, partition.quorate) {
             (false, _) => Certainty::Unknown,
             (true, true) => Certainty::Yes,
             (true, false) => Certainty::No,
         },
-        reason: outlook.to_string().into(),
-        cause: outlook.certain.then(|| partition.reason.clone()),
+        reason: forecast.to_string().into(),
+        cause: forecast.certain.then(|| partition.reason.clone()),
     }
 }

@@ -14,7 +14,7 @@ use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose;
 use crate::fault::NETWORK_FILE;
-use crate::fault::{Blockage, BootChange, BootFault, BootProblem, Outlook, StartFault};
+use crate::fault::{BlockedServer, BootChange, BootFault, BootForecast, BootProblem, StartFault};
 use crate::world::World;
 
 /// The number of problems that are spelt out.
@@ -26,8 +26,8 @@ pub(super) fn describe(world: &World<'_>, node: &Element, kind: &BootFault) -> W
     match kind {
         BootFault::Files { reasons, .. } => describe_files(world, node, reasons),
         BootFault::Setup {
-            outlook, problems, ..
-        } => describe_setup(node, *outlook, problems),
+            forecast, problems, ..
+        } => describe_setup(node, *forecast, problems),
         BootFault::Changed(changes) => describe_changes(node, changes),
         BootFault::Disk(disk) => describe_disk(node, disk),
         BootFault::Mounts {
@@ -151,15 +151,15 @@ fn describe_mounts(
         .look(format!("Add {places} to /etc/fstab on {node}."))
 }
 
-fn describe_connections(all: &[Blockage]) -> Words {
+fn describe_connections(all: &[BlockedServer]) -> Words {
     let Some(first) = all.first() else {
         return Words::default();
     };
     let clients = listed(BTreeSet::from_iter(
-        all.iter().map(|blockage| &blockage.client),
+        all.iter().map(|blocked_server| &blocked_server.client),
     ));
     let purposes = purpose::listed(BTreeSet::from_iter(
-        all.iter().map(|blockage| &blockage.purpose),
+        all.iter().map(|blocked_server| &blocked_server.purpose),
     ));
 
     let mut words = Words::new(format!(
@@ -170,7 +170,7 @@ fn describe_connections(all: &[Blockage]) -> Words {
         Loss::Later,
         format!("{clients} would lose {purposes} after a reboot"),
     );
-    for Blockage { client, server, .. } in all.iter().take(MAX_NAMED) {
+    for BlockedServer { client, server, .. } in all.iter().take(MAX_NAMED) {
         words = words.seen_on(
             client,
             Family::Rehearsal,
@@ -183,11 +183,11 @@ fn describe_connections(all: &[Blockage]) -> Words {
     ))
 }
 
-fn describe_setup(node: &Element, outlook: Outlook, problems: &[BootProblem]) -> Words {
-    let news = match outlook {
-        Outlook::Fails => "would not work after its next boot",
-        Outlook::MightFail => "might not work after its next boot",
-        Outlook::WeakPoint => "has a weak point in its boot setup",
+fn describe_setup(node: &Element, forecast: BootForecast, problems: &[BootProblem]) -> Words {
+    let news = match forecast {
+        BootForecast::Fails => "would not work after its next boot",
+        BootForecast::MightFail => "might not work after its next boot",
+        BootForecast::WeakPoint => "has a weak point in its boot setup",
     };
 
     let Some(first) = problems.first() else {

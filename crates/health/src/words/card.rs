@@ -51,8 +51,8 @@ pub(super) fn describe(at: &Element, fault: &CardFault) -> Words {
         .look(format!(
             "Check the switch port of {bridge} on {node} for a limit on MAC addresses."
         )),
-        (CardTrouble::Unanswered { asks, is_doubt }, Some(first)) => {
-            unanswered(fault, first, *asks, *is_doubt)
+        (CardTrouble::Unanswered { asks, is_doubtful }, Some(first)) => {
+            unanswered(fault, first, *asks, *is_doubtful)
         }
     };
 
@@ -102,7 +102,7 @@ fn filtered(tool: FilterTool, node: &str, bridge: &str) -> Words {
         .caution(hint)
 }
 
-fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubt: bool) -> Words {
+fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubtful: bool) -> Words {
     let networks = purpose::listed(fault.networks.iter().map(|(_, purpose)| purpose));
     let (who, node) = (guests(fault, first), &first.guest.node);
     let headline = match asks {
@@ -110,7 +110,7 @@ fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubt: bool) 
         false => format!("{who} on {node} fell silent together in {networks}"),
     };
     let command = shell!("tcpdump -enc 20 -i {}", first.port.name);
-    let hint = (!is_doubt).then_some("The network works, so the other end may be off.");
+    let hint = (!is_doubtful).then_some("The network works, so the other end may be off.");
     let words = Words::new(headline).read(node, command);
     words.caution(hint.unwrap_or_default())
 }

@@ -48,12 +48,12 @@ pub fn describe(world: &World<'_>, node: &FreshNode<'_>, change: &Change) -> Opt
         };
         (suspects(&all, is_on_path), format!("so {}", worst.kind))
     } else {
-        // A doubt quotes its line itself.
-        let doubt = change.doubts.first()?;
+        // A risky option quotes its line itself.
+        let risky = change.risky_options.first()?;
         let lines = suspects(&all, |it| {
-            it.interface == doubt.interface && it.key == doubt.option.key
+            it.interface == risky.interface && it.key == risky.option.key
         });
-        let words = Words::new(format!("in {what}, {doubt}")).look(undo(&lines, name, &file));
+        let words = Words::new(format!("in {what}, {risky}")).look(undo(&lines, name, &file));
         return Some(words.harm(Loss::Later, harm));
     };
 

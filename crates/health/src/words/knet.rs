@@ -10,7 +10,7 @@ use super::{Loss, Step, Words, name_port, path};
 use crate::world::World;
 
 use crate::fault::{KnetFault, KnetTrouble};
-use crate::world::place::Extent;
+use crate::world::place::FaultyPart;
 use crate::world::transfer::Transfer;
 
 pub(super) fn describe(
@@ -74,9 +74,9 @@ fn headline(fault: &KnetFault) -> String {
     };
 
     let blamed = BTreeSet::from_iter(fault.place.ends.keys().map(|end| &end.node));
-    match (&fault.place.extent, Vec::from_iter(&fault.pairs).as_slice()) {
+    match (&fault.place.part, Vec::from_iter(&fault.pairs).as_slice()) {
         _ if fault.is_whole_network => format!("{subject} {verb} between all nodes"),
-        (Extent::Node(node), _) => format!("{subject} of {node} {verb}"),
+        (FaultyPart::Node(node), _) => format!("{subject} of {node} {verb}"),
         _ if fault.place.is_at_ends => format!("{subject} of {} {verb}", listed(blamed)),
         (_, [pair]) => format!("{subject} between {} and {} {verb}", pair.one, pair.other),
         (_, pairs) => format!("{subject} {verb} between {} pairs of nodes", pairs.len()),
@@ -108,8 +108,8 @@ fn describe_transfer(transfer: &Transfer) -> String {
 }
 
 fn step(world: &World<'_>, fault: &KnetFault) -> String {
-    let place = match &fault.place.extent {
-        Extent::Port(plug) => name_port(world, &plug.id.0, &plug.id.1),
+    let place = match &fault.place.part {
+        FaultyPart::Port(cabled) => name_port(world, &cabled.id.0, &cabled.id.1),
         _ => path::where_to_look(&fault.place),
     };
     match &fault.trouble {

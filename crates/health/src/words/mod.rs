@@ -144,8 +144,8 @@ pub(crate) fn harm_to_needs(
 /// Names a port or bond with the switch ports of its cables: `pve-02 eno1 (sw-a port 3)`.
 fn name_port(world: &World<'_>, node: &NodeName, interface: &IfaceName) -> String {
     let mut ends = Vec::new();
-    for plug in world.plugs_below(node, interface) {
-        ends.extend(plug.switch.map(|switch| match plug.switch_port {
+    for cabled in world.cabled_ports_below(node, interface) {
+        ends.extend(cabled.switch.map(|switch| match cabled.switch_port {
             Some(number) => format!("{switch} port {number}"),
             None => switch,
         }));

@@ -13,7 +13,7 @@ use crate::element::purpose;
 use crate::fault::{LoopFault, LoopSign, PathFault, Trouble};
 use crate::topology::PortId;
 use crate::topology::tested::Detour;
-use crate::world::place::{Extent, Place, Plug};
+use crate::world::place::{CabledPort, FaultyPart, Place};
 use facts::report::Family;
 
 /// The maximum number of VLANs in a headline.
@@ -68,8 +68,10 @@ fn guests_cut_off(fault: &PathFault) -> Words {
     let (place, networks) = (&fault.place, fault.users.iter().map(|(_, purpose)| purpose));
     let (name, networks) = (name(place), purpose::listed(BTreeSet::from_iter(networks)));
 
-    let step = match place.extent {
-        Extent::Port(_) => "Check the VLANs and the port security of that switch port.".to_owned(),
+    let step = match place.part {
+        FaultyPart::Port(_) => {
+            "Check the VLANs and the port security of that switch port.".to_owned()
+        }
         _ => format!("Check {} at {}.", traffic(place).0, where_to_look(place)),
     };
     Words::new(format!("{name} does not pass {networks}")).look(step)
@@ -79,8 +81,8 @@ fn failed_tests(fault: &PathFault) -> Words {
     let place = &fault.place;
     let (name, (traffic, count)) = (name(place), traffic(place));
     let at = |cause: String| at(place, cause);
-    let check_vlans = match &place.extent {
-        Extent::Port(_) => {
+    let check_vlans = match &place.part {
+        FaultyPart::Port(_) => {
             "Compare the VLANs of that switch port with those of another node.".to_owned()
         }
         _ => format!("Check the VLANs at {}.", where_to_look(place)),
@@ -115,11 +117,11 @@ fn failed_tests(fault: &PathFault) -> Words {
         | Trouble::Unreachable
         | Trouble::Unrouted
         | Trouble::NoGateway(_) => {
-            at(format!("{name} drops all of Quorate's test packets")).look(match place.extent {
-                Extent::Port(_) if place.is_at_ends => {
+            at(format!("{name} drops all of Quorate's test packets")).look(match place.part {
+                FaultyPart::Port(_) if place.is_at_ends => {
                     "Check that switch port: its cable, its VLAN and its port security.".to_owned()
                 }
-                Extent::Switch(_) => format!(
+                FaultyPart::Switch(_) => format!(
                     "Look at the console and the log of {}.",
                     where_to_look(place)
                 ),
@@ -153,7 +155,7 @@ fn partial_loss(fault: &PathFault) -> Words {
             name(place),
             "Traffic fills it: limit the bandwidth of backups and migrations.".to_owned(),
         ),
-        _ if matches!(place.extent, Extent::Port(_) | Extent::Cable(_)) => (
+        _ if matches!(place.part, FaultyPart::Port(_) | FaultyPart::Cable(_)) => (
             name(place),
             "Check that cable, and the error counters at both ends.".to_owned(),
         ),
@@ -164,9 +166,9 @@ fn partial_loss(fault: &PathFault) -> Words {
     };
 
     // Without a name for the switch, nothing points away from the card and its cable.
-    let name = match &place.extent {
-        Extent::Port(plug) if plug.switch.is_none() && plug.peer.is_none() => {
-            format!("{} {}", plug.id.0, plug.id.1)
+    let name = match &place.part {
+        FaultyPart::Port(cabled) if cabled.switch.is_none() && cabled.peer.is_none() => {
+            format!("{} {}", cabled.id.0, cabled.id.1)
         }
         _ => name,
     };
@@ -187,8 +189,8 @@ fn check_tunnels(place: &Place) -> String {
 
 fn narrow(fault: &PathFault, bytes: u32) -> Words {
     let place = &fault.place;
-    let step = match place.extent {
-        Extent::Port(_) => format!("Allow frames of {bytes} bytes on that switch port."),
+    let step = match place.part {
+        FaultyPart::Port(_) => format!("Allow frames of {bytes} bytes on that switch port."),
         _ => format!("Check the MTU at {}.", where_to_look(place)),
     };
 
@@ -221,34 +223,34 @@ fn describe_detour(place: &Place, detour: &Detour) -> Words {
 
 /// Names a place as the subject of a sentence.
 pub(super) fn name(place: &Place) -> String {
-    match &place.extent {
-        Extent::Port(plug) => name_plug(plug),
-        Extent::Switch(Some(switch)) => format!("switch {switch}"),
-        Extent::Switch(None) => "an unknown switch".to_owned(),
-        Extent::SwitchLink(one, other) => format!("the link between {one} and {other}"),
-        Extent::Cable(_) => format!("the cable between {}", list_ports(&place.ports())),
-        Extent::Node(node) => node.to_string(),
-        Extent::Servers {
+    match &place.part {
+        FaultyPart::Port(cabled) => name_cabled(cabled),
+        FaultyPart::Switch(Some(switch)) => format!("switch {switch}"),
+        FaultyPart::Switch(None) => "an unknown switch".to_owned(),
+        FaultyPart::SwitchLink(one, other) => format!("the link between {one} and {other}"),
+        FaultyPart::Cable(_) => format!("the cable between {}", list_ports(&place.ports())),
+        FaultyPart::Node(node) => node.to_string(),
+        FaultyPart::Servers {
             storage: Some(id), ..
         } => format!("the path to storage {id}"),
-        Extent::Servers { addresses, .. } => format!(
+        FaultyPart::Servers { addresses, .. } => format!(
             "the path from {} to {}",
             list_ports(&place.ports()),
             enumerated(addresses)
         ),
-        Extent::Between => "the network between nodes".to_owned(),
+        FaultyPart::Between => "the network between nodes".to_owned(),
     }
 }
 
 /// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
-pub(super) fn name_plug(plug: &Plug) -> String {
-    let (node, port) = &plug.id;
-    let role = if plug.is_standby { ", standby" } else { "" };
-    match (&plug.peer, &plug.switch, &plug.switch_port) {
+pub(super) fn name_cabled(cabled: &CabledPort) -> String {
+    let (node, port) = &cabled.id;
+    let role = if cabled.is_standby { ", standby" } else { "" };
+    match (&cabled.peer, &cabled.switch, &cabled.switch_port) {
         (Some(peer), ..) => format!("the cable from {node} {port} to {peer}"),
         (_, Some(switch), Some(number)) => format!("{switch} port {number} ({node} {port}{role})"),
         (_, Some(switch), None) => format!("{switch} ({node} {port}{role})"),
-        _ if plug.is_standby => format!("the switch at {node} {port} (standby)"),
+        _ if cabled.is_standby => format!("the switch at {node} {port} (standby)"),
         _ => format!("the switch at {node} {port}"),
     }
 }
@@ -256,23 +258,23 @@ pub(super) fn name_plug(plug: &Plug) -> String {
 /// Names what a person has to look at. If the place has no name, those are all its suspects.
 pub(super) fn where_to_look(place: &Place) -> String {
     let ports = list_ports(&place.ports());
-    match &place.extent {
-        Extent::Servers {
+    match &place.part {
+        FaultyPart::Servers {
             addresses,
             is_certain: true,
             ..
         } => format!("the switch port of server {}", enumerated(addresses)),
-        Extent::Servers { addresses, .. } => {
+        FaultyPart::Servers { addresses, .. } => {
             format!("{ports}, and the switch port of {}", enumerated(addresses))
         }
-        Extent::Between => format!("{ports}, and their switches"),
-        Extent::Switch(None) => format!("the switch of {ports}"),
-        Extent::Node(_) if !place.ends.is_empty() => ports,
-        Extent::Port(_)
-        | Extent::Switch(Some(_))
-        | Extent::SwitchLink(..)
-        | Extent::Cable(_)
-        | Extent::Node(_) => name(place),
+        FaultyPart::Between => format!("{ports}, and their switches"),
+        FaultyPart::Switch(None) => format!("the switch of {ports}"),
+        FaultyPart::Node(_) if !place.ends.is_empty() => ports,
+        FaultyPart::Port(_)
+        | FaultyPart::Switch(Some(_))
+        | FaultyPart::SwitchLink(..)
+        | FaultyPart::Cable(_)
+        | FaultyPart::Node(_) => name(place),
     }
 }
 

@@ -147,7 +147,7 @@ impl World<'_> {
             change.harms.is_empty()
                 && change.conflicts.is_empty()
                 && change.missing_ports.is_empty()
-                && change.doubts.is_empty()
+                && change.risky_options.is_empty()
                 && defect.is_none_or(|defect| !change.defects.contains(defect))
         })
     }

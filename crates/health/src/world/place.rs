@@ -18,7 +18,7 @@ use crate::world::World;
 /// Where some probes fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    pub extent: Extent,
+    pub part: FaultyPart,
     /// The ends whose probes fail, each with what it loses.
     pub ends: BTreeMap<End, Loss>,
     /// Whether the ends themselves are at fault, and not something between them.
@@ -28,8 +28,8 @@ pub struct Place {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Extent {
-    Port(Plug),
+pub enum FaultyPart {
+    Port(CabledPort),
     /// `None` stands for the switch of ports that have all fallen silent, if it has no name.
     Switch(Option<String>),
     SwitchLink(String, String),
@@ -49,7 +49,7 @@ pub enum Extent {
 
 /// A node's port or bond, with what is known about the other end of its cable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Plug {
+pub struct CabledPort {
     pub id: PortId,
     pub is_standby: bool,
     pub peer: Option<NodeName>,
@@ -58,13 +58,13 @@ pub struct Plug {
 }
 
 impl Place {
-    pub(crate) fn new(extent: Extent, ends: BTreeMap<End, Loss>) -> Self {
+    pub(crate) fn new(part: FaultyPart, ends: BTreeMap<End, Loss>) -> Self {
         let is_at_ends = matches!(
-            extent,
-            Extent::Port(_) | Extent::Switch(_) | Extent::Node(_)
+            part,
+            FaultyPart::Port(_) | FaultyPart::Switch(_) | FaultyPart::Node(_)
         );
         Self {
-            extent,
+            part,
             ends,
             is_at_ends,
             alternatives: BTreeSet::new(),
@@ -83,20 +83,22 @@ impl Place {
     /// Returns the element that stands for the place. The first port stands for an unknown switch.
     pub(crate) fn element(&self) -> Element {
         let first_port = self.ends.keys().next().map(End::element);
-        match &self.extent {
-            Extent::Port(Plug {
+        match &self.part {
+            FaultyPart::Port(CabledPort {
                 id: (node, port), ..
             })
-            | Extent::Cable((node, port)) => Element::Iface(node.clone(), port.clone()),
-            Extent::Switch(Some(name)) | Extent::SwitchLink(name, _) => {
+            | FaultyPart::Cable((node, port)) => Element::Iface(node.clone(), port.clone()),
+            FaultyPart::Switch(Some(name)) | FaultyPart::SwitchLink(name, _) => {
                 Element::Switch(name.clone())
             }
-            Extent::Node(name) => Element::Node(name.clone()),
-            Extent::Servers {
+            FaultyPart::Node(name) => Element::Node(name.clone()),
+            FaultyPart::Servers {
                 storage: Some(id), ..
             } => Element::Storage(id.clone()),
-            Extent::Switch(None) | Extent::Servers { .. } => first_port.unwrap_or(Element::Cluster),
-            Extent::Between => Element::Cluster,
+            FaultyPart::Switch(None) | FaultyPart::Servers { .. } => {
+                first_port.unwrap_or(Element::Cluster)
+            }
+            FaultyPart::Between => Element::Cluster,
         }
     }
 
@@ -106,12 +108,12 @@ impl Place {
         suspects.insert(self.element());
         suspects.remove(&Element::Cluster);
 
-        match &self.extent {
-            Extent::SwitchLink(one, other) => suspects.extend([
+        match &self.part {
+            FaultyPart::SwitchLink(one, other) => suspects.extend([
                 Element::Switch(other.clone()),
                 Element::SwitchLink(one.clone(), other.clone()),
             ]),
-            Extent::Servers {
+            FaultyPart::Servers {
                 is_certain: true, ..
             } => suspects.retain(|suspect| suspect.node().is_none()),
             _ => suspects.extend(self.ends.keys().map(End::element)),
@@ -153,12 +155,12 @@ impl World<'_> {
 
         let mut places: Vec<Place> = Vec::new();
         for (end, loss) in &blame.drops {
-            let extent = self.extent_of(&end.port_id(), &blame);
-            match places.iter_mut().find(|place| place.extent == extent) {
+            let part = self.faulty_part_of(&end.port_id(), &blame);
+            match places.iter_mut().find(|place| place.part == part) {
                 Some(place) => drop(place.ends.insert(end.clone(), *loss)),
                 None => places.push(Place {
                     alternatives: self.behind_only_port(end, &blame),
-                    ..Place::new(extent, BTreeMap::from([(end.clone(), *loss)]))
+                    ..Place::new(part, BTreeMap::from([(end.clone(), *loss)]))
                 }),
             }
         }
@@ -200,7 +202,7 @@ impl World<'_> {
     }
 
     /// Returns the switch of a blamed port if most of its ports lose the same, and else the port.
-    fn extent_of(&self, port: &PortId, blame: &Blame) -> Extent {
+    fn faulty_part_of(&self, port: &PortId, blame: &Blame) -> FaultyPart {
         let switch = self.switch_name(port);
         let losses = losses_at(port, blame);
 
@@ -211,7 +213,7 @@ impl World<'_> {
         };
         let is_of_node = |(.., scope): &(_, _, Scope)| matches!(scope, Scope::Overlay | Scope::Own);
         if !can_be_switch(port) || losses.iter().all(is_of_node) {
-            return Extent::Port(self.plug(port));
+            return FaultyPart::Port(self.cabled_port(port));
         }
 
         let mut alike = BTreeSet::from_iter(blame.drops.keys().map(End::port_id));
@@ -221,9 +223,9 @@ impl World<'_> {
             .iter()
             .filter(|other| switch.is_some() && self.switch_name(other) == switch);
         if alike.len() > 1 && alike.len() > 2 * sound.count() {
-            return Extent::Switch(switch.map(str::to_owned));
+            return FaultyPart::Switch(switch.map(str::to_owned));
         }
-        Extent::Port(self.plug(port))
+        FaultyPart::Port(self.cabled_port(port))
     }
 
     /// Returns one place for all splits: one switch or cable usually explains them.
@@ -246,24 +248,24 @@ impl World<'_> {
         }
 
         let ports = BTreeSet::from_iter(ends.keys().map(End::port_id));
-        let extent = match Vec::from_iter(switches).as_slice() {
+        let part = match Vec::from_iter(switches).as_slice() {
             [Some(one), Some(other)] if has_one_switch_per_side && ports.len() > 2 => {
-                Extent::SwitchLink((*one).to_owned(), (*other).to_owned())
+                FaultyPart::SwitchLink((*one).to_owned(), (*other).to_owned())
             }
             // One switch is a smaller explanation than most of its ports.
-            [Some(switch)] if ports.len() > 2 => Extent::Switch(Some((*switch).to_owned())),
+            [Some(switch)] if ports.len() > 2 => FaultyPart::Switch(Some((*switch).to_owned())),
             _ => match self.direct_cable(&ports) {
-                Some(end) => Extent::Cable(end),
-                None => Extent::Between,
+                Some(end) => FaultyPart::Cable(end),
+                None => FaultyPart::Between,
             },
         };
 
         let mut alternatives = BTreeSet::new();
-        for port in ports.iter().filter(|_| extent == Extent::Between) {
+        for port in ports.iter().filter(|_| part == FaultyPart::Between) {
             alternatives.extend(self.switches_behind(port));
         }
         Some(Place {
-            extent,
+            part,
             ends,
             alternatives,
             is_at_ends: false,
@@ -331,7 +333,7 @@ impl World<'_> {
         }
     }
 
-    pub fn plug(&self, id: &PortId) -> Plug {
+    pub fn cabled_port(&self, id: &PortId) -> CabledPort {
         let (name, port) = id;
         let traced = self
             .graph
@@ -339,7 +341,7 @@ impl World<'_> {
             .get(name)
             .and_then(|node| node.ports.get(port));
         let past = self.cluster.port_past(name, port);
-        Plug {
+        CabledPort {
             id: id.clone(),
             is_standby: self.graph.is_standby_port(id),
             peer: traced.and_then(|port| port.far_end.node()).cloned(),
@@ -348,8 +350,8 @@ impl World<'_> {
         }
     }
 
-    /// Returns the plugs of a port, or of the ports below a bond, bridge or VLAN interface.
-    pub fn plugs_below(&self, node: &NodeName, interface: &IfaceName) -> Vec<Plug> {
+    /// Returns this port, or the ports below a bond, bridge or VLAN interface.
+    pub fn cabled_ports_below(&self, node: &NodeName, interface: &IfaceName) -> Vec<CabledPort> {
         let mut ports = BTreeSet::new();
         let traced = self.graph.nodes.get(node);
         if traced.is_some_and(|traced| traced.ports.contains_key(interface)) {
@@ -363,7 +365,7 @@ impl World<'_> {
 
         ports
             .into_iter()
-            .map(|port| self.plug(&(node.clone(), port.clone())))
+            .map(|port| self.cabled_port(&(node.clone(), port.clone())))
             .collect()
     }
 }

@@ -23,10 +23,10 @@ const REFORMS_MS: u64 = 9_000;
 /// The time that the peers get to report a dead node after corosync has dropped it.
 const MISSED_MS: u64 = 5_000;
 
-/// The presence of one node. A shutdown or a reset can go together with any [`Standing`].
+/// The presence of one node. A shutdown or a reset can go together with any [`Liveness`].
 #[derive(Debug, Clone)]
 pub struct Presence {
-    pub standing: Standing,
+    pub liveness: Liveness,
     /// The peers whose membership lacks the node. Empty unless it is cut off or down.
     pub missed_by: Vec<NodeName>,
     /// Whether no corosync link reaches it. Corosync takes several seconds to drop such a node.
@@ -41,7 +41,7 @@ pub struct Presence {
 
 /// What a node's agent and its peers say about it together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum Liveness {
     /// It reports, and no peer misses it.
     Running,
     /// It reports, but its peers miss it.
@@ -58,7 +58,7 @@ pub enum Standing {
 
 /// The presence of a node that is neither enrolled nor in the nodelist.
 static UNKNOWN: Presence = Presence {
-    standing: Standing::Unknown,
+    liveness: Liveness::Unknown,
     missed_by: Vec::new(),
     is_unreachable: false,
     power: PowerState::Unknown,
@@ -68,7 +68,7 @@ static UNKNOWN: Presence = Presence {
 
 impl Presence {
     pub fn reports(&self) -> bool {
-        matches!(self.standing, Standing::Running | Standing::CutOff)
+        matches!(self.liveness, Liveness::Running | Liveness::CutOff)
     }
 
     /// Whether the node went silent without an orderly shutdown, which stops or moves its guests.
@@ -117,7 +117,7 @@ impl World<'_> {
                 (None, None) => PowerState::Unknown,
             };
             let presence = Presence {
-                standing: self.standing_of_agent(node),
+                liveness: self.liveness_of_agent(node),
                 power,
                 shutdown,
                 resets: reset::countdowns(self, &self.last_report(node)),
@@ -134,19 +134,19 @@ impl World<'_> {
 
             if let Some(peers) = peers_that_miss(&self.nodes, id, &name) {
                 presence.missed_by = peers.into_iter().cloned().collect();
-                presence.standing = match presence.reports() {
-                    true => Standing::CutOff,
-                    false => Standing::Down,
+                presence.liveness = match presence.reports() {
+                    true => Liveness::CutOff,
+                    false => Liveness::Down,
                 };
             }
         }
         all
     }
 
-    /// Returns the standing of a node that no peer misses.
-    fn standing_of_agent(&self, node: &Node) -> Standing {
+    /// Returns the liveness of a node that no peer misses.
+    fn liveness_of_agent(&self, node: &Node) -> Liveness {
         if node.is_reporting(self.now) {
-            return Standing::Running;
+            return Liveness::Running;
         }
 
         let is_silent = match node.seen.connection {
@@ -155,7 +155,7 @@ impl World<'_> {
             ConnectionState::Connected | ConnectionState::Revoked => false,
         };
         if !is_silent {
-            return Standing::Unknown;
+            return Liveness::Unknown;
         }
 
         // A peer's report shows that the node is alive only if it was read after corosync would have
@@ -168,8 +168,8 @@ impl World<'_> {
 
         let id = self.nodelist().and_then(|conf| id_of(conf, &node.name));
         match id.and_then(|id| agreed_membership(&peers, id)) {
-            Some(true) => Standing::AgentSilent,
-            Some(false) | None => Standing::Unseen,
+            Some(true) => Liveness::AgentSilent,
+            Some(false) | None => Liveness::Unseen,
         }
     }
 }

@@ -79,7 +79,7 @@ fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
     for node in &world.nodes {
         for network in node.node.past.failed_moves.iter().cloned() {
             let value = RememberedValue::FailedMove(network);
-            found.recalls.insert((node.name().clone(), value));
+            found.remembered.insert((node.name().clone(), value));
         }
     }
     Some(found.named(NETWORK_UNPROVEN))

@@ -379,12 +379,14 @@ impl NameIndex {
             for address in link.addresses.iter().flatten() {
                 item.keywords.push(address.address.to_string());
             }
-            let plug = scene.world().plug(&(node.name.clone(), link.name.clone()));
+            let cabled = scene
+                .world()
+                .cabled_port(&(node.name.clone(), link.name.clone()));
             // Several switches have an Ethernet5.
-            if let (Some(switch), Some(switch_port)) = (&plug.switch, &plug.switch_port) {
+            if let (Some(switch), Some(switch_port)) = (&cabled.switch, &cabled.switch_port) {
                 item.label = format!("{port} ({switch} {switch_port})");
             }
-            item.keywords.extend(plug.switch_port);
+            item.keywords.extend(cabled.switch_port);
 
             if let Some(vlan) = link.vlan {
                 self.add_vlan(vlan).elements.push(port);

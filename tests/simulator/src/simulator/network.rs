@@ -72,7 +72,7 @@ impl Network {
                 ovs: None,
                 routes: Routes::default(),
                 missing_ports: Vec::new(),
-                doubts: Vec::new(),
+                risky_options: Vec::new(),
             },
         })
     }

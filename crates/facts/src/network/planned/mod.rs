@@ -9,10 +9,10 @@
 mod addresses;
 mod bonds;
 mod bridges;
-mod doubts;
 mod files;
 mod links;
 mod ovs;
+mod risky_options;
 mod routes;
 mod running;
 #[cfg(test)]
@@ -21,8 +21,8 @@ mod tests;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::doubts::{Doubt, DoubtKind};
 use self::files::Files;
+pub use self::risky_options::{OptionRisk, RiskyOption};
 use self::running::Index;
 use crate::network::bond::Bond;
 use crate::network::bridge::Bridge;
@@ -53,7 +53,7 @@ pub struct Planned {
     /// created.
     pub missing_ports: Vec<(String, String)>,
     /// The changed options whose harm the state above does not show.
-    pub doubts: Vec<Doubt>,
+    pub risky_options: Vec<RiskyOption>,
 }
 
 /// Predicts the state after `next` is applied.
@@ -88,7 +88,7 @@ pub fn plan(
     let bonds = bonds::with_carriers(&change, bonds, &links);
     let bridges = bridges::plan(&change, &mut links)?;
     let routes = routes::plan(&change, &links, running.routes);
-    let doubts = doubts::find(&change, &links, &bonds);
+    let risky_options = risky_options::find(&change, &links, &bonds);
 
     let names = running.links.iter().map(|link| link.name.as_str());
     let missing_ports = change.next.missing_ports.iter();
@@ -101,7 +101,7 @@ pub fn plan(
         missing_ports: missing_ports
             .map(|(owner, port)| ((*owner).to_owned(), (*port).to_owned()))
             .collect(),
-        doubts,
+        risky_options,
     })
 }
 

@@ -75,7 +75,7 @@ fn state(links: Vec<Link>) -> Planned {
         ovs: None,
         routes: Routes::default(),
         missing_ports: Vec::new(),
-        doubts: Vec::new(),
+        risky_options: Vec::new(),
     }
 }
 
@@ -105,7 +105,7 @@ fn boot(text: &str) -> Planned {
 #[track_caller]
 fn assert_stable(state: &Planned, text: &str) {
     let quiet = Planned {
-        doubts: Vec::new(),
+        risky_options: Vec::new(),
         ..state.clone()
     };
     assert_eq!(apply(state, &file(text), &file(text)), Some(quiet));
@@ -254,8 +254,8 @@ fn applied_files_of_real_nodes_change_nothing() {
         // The recordings have neither routes nor `stp`.
         planned.routes = Routes::default();
         planned
-            .doubts
-            .retain(|doubt| doubt.kind != DoubtKind::SpanningTree);
+            .risky_options
+            .retain(|risky| risky.kind != OptionRisk::SpanningTree);
         for (planned, running) in planned.links.iter_mut().zip(&running.links) {
             planned.stp = running.stp;
             assert_eq!(planned, running);

@@ -74,7 +74,7 @@ enum Action {
 
 /// The result for a bridge whose traffic does not certainly pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Obstruction {
+pub struct BridgeFiltering {
     pub drops_all: bool,
     pub is_for_ip: bool,
     pub dropped: u64,
@@ -104,7 +104,7 @@ impl InterfaceTest {
 impl Ruleset {
     /// Returns each hook that can drop the traffic of `bridge`. `calls_ip` says whether br_netfilter
     /// passes its frames to the rules for IP.
-    pub fn obstructions(&self, bridge: &str, calls_ip: bool) -> Vec<Obstruction> {
+    pub fn filtering_of(&self, bridge: &str, calls_ip: bool) -> Vec<BridgeFiltering> {
         let mut found = Vec::new();
         for hook in self.hooks.iter().filter(|hook| calls_ip || !hook.is_for_ip) {
             let mut walk = Walk::default();
@@ -113,7 +113,7 @@ impl Ruleset {
             }
 
             if walk.can_drop {
-                found.push(Obstruction {
+                found.push(BridgeFiltering {
                     drops_all: !walk.can_pass,
                     is_for_ip: hook.is_for_ip,
                     dropped: walk.dropped,

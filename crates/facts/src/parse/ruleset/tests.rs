@@ -7,7 +7,7 @@ const DOCKER: &str = include_str!("../../../fixtures/filters/docker.txt");
 const NFTABLES: &str = include_str!("../../../fixtures/filters/nftables.json");
 
 fn effect(ruleset: &Ruleset, bridge: &str) -> &'static str {
-    match ruleset.obstructions(bridge, true).first() {
+    match ruleset.filtering_of(bridge, true).first() {
         None => "passes",
         Some(found) if found.drops_all => "drops",
         Some(_) => "unclear",
@@ -20,7 +20,7 @@ fn docker_with(rule: &str) -> Ruleset {
 }
 
 #[test]
-fn firewall_of_proxmox_is_no_obstruction() {
+fn firewall_of_proxmox_drops_nothing() {
     for bridge in ["vmbr0", "fwbr900i0"] {
         assert_eq!(effect(&iptables::parse(PROXMOX), bridge), "passes");
     }
@@ -31,7 +31,7 @@ fn docker_drops_all_bridges_but_its_own() {
     let ruleset = iptables::parse(DOCKER);
     assert_eq!(effect(&ruleset, "vmbr0"), "drops");
     assert_eq!(effect(&ruleset, "docker0"), "passes");
-    assert!(ruleset.obstructions("vmbr0", false).is_empty());
+    assert!(ruleset.filtering_of("vmbr0", false).is_empty());
     assert_eq!(ruleset.translated, ["172.17.0.0/16".parse().unwrap()]);
 }
 
@@ -60,7 +60,7 @@ fn added_rule_counts_only_where_it_applies() {
 
 #[test]
 fn fingerprint_ignores_counters_and_other_bridges() {
-    let of = |ruleset: Ruleset| ruleset.obstructions("vmbr0", true)[0];
+    let of = |ruleset: Ruleset| ruleset.filtering_of("vmbr0", true)[0];
     let plain = of(iptables::parse(DOCKER));
     let counted = of(iptables::parse(&DOCKER.replace("DROP [0:", "DROP [5:")));
 

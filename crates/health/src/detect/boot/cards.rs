@@ -8,8 +8,8 @@ use facts::system::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 
 use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;
+use crate::fault::BootForecast::{self, MightFail};
 use crate::fault::BootProblem;
-use crate::fault::Outlook::{self, MightFail};
 use crate::topology::{GraphNode, Need};
 use crate::world::configured::is_used_at_boot;
 
@@ -29,7 +29,7 @@ pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Boot
         .map(|card| &card.name)
         .collect();
     // A bond that keeps a port, or a second corosync link, brings the node back all the same.
-    let if_lost = Outlook::fails_if(own.is_some_and(|own| is_cut_off_without(own, &lost)));
+    let if_lost = BootForecast::fails_if(own.is_some_and(|own| is_cut_off_without(own, &lost)));
 
     let mut problems = Vec::new();
     for card in &cards {
@@ -98,22 +98,22 @@ fn modprobe_remedy(what: &str) -> String {
     )
 }
 
-/// Checks the card's driver in the next kernel. `if_lost` is the outlook of a boot without the
+/// Checks the card's driver in the next kernel. `if_lost` is the forecast of a boot without the
 /// card.
-fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<BootProblem> {
+fn driver_problem(kernels: &Kernels, card: &Card, if_lost: BootForecast) -> Option<BootProblem> {
     let (name, module) = (&card.name, &card.module);
     let version = &kernels.next.as_ref()?.version;
 
-    let (outlook, text) = match card.next_driver.as_ref()? {
+    let (forecast, text) = match card.next_driver.as_ref()? {
         blocked @ (NextDriver::Blacklisted | NextDriver::Refused) => {
             // Something other than udev can still load a module that is only blacklisted.
-            let outlook = if *blocked == NextDriver::Refused {
+            let forecast = if *blocked == NextDriver::Refused {
                 if_lost
             } else {
                 MightFail
             };
             let text = format!("{module}, the driver of {name}, is blacklisted");
-            return Some(outlook.problem(
+            return Some(forecast.problem(
                 &["blacklisted", name.as_str()],
                 text,
                 modprobe_remedy(module),
@@ -167,7 +167,7 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Bo
             shell!("proxmox-boot-tool kernel pin {}", kernels.running)
         ),
     };
-    Some(outlook.problem(
+    Some(forecast.problem(
         &["driver", name.as_str(), version],
         format!("the next kernel, {version}, {text}"),
         remedy,

@@ -7,8 +7,8 @@ use facts::proxmox::ceph::DaemonKind;
 use facts::report::Facts as _;
 
 use crate::cluster::FreshNode;
+use crate::fault::BootForecast::MightFail;
 use crate::fault::BootProblem;
-use crate::fault::Outlook::MightFail;
 use crate::world::configured::next_boot_network_config;
 
 /// Checks that Ceph's daemons would find ceph.conf after a boot, and OSDs an address in Ceph's

@@ -4,8 +4,8 @@ use facts::shell;
 use facts::system::boot::{Boot, FileSystem, Initrd};
 use facts::system::kernel::{Kernels, Loader, LoaderKind, NextKernel};
 
+use crate::fault::BootForecast::{self, Fails, MightFail};
 use crate::fault::BootProblem;
-use crate::fault::Outlook::{self, Fails, MightFail};
 
 pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<BootProblem> {
     let Some(next) = &kernels.next else {
@@ -82,14 +82,14 @@ fn initrd_problem(
     let is_root_plain =
         root.is_some_and(|root| root.kind != "zfs" && !root.device.contains("/mapper/"));
 
-    let (outlook, lack) = match next.initrd_bytes {
+    let (forecast, lack) = match next.initrd_bytes {
         None if !next.loads_initrd && running.is_none() && is_root_plain => {
             return None;
         }
         // proxmox-boot-tool skips such a kernel, so an older copy or another kernel boots
         // (`copy_and_config_kernels` in zz-proxmox-boot, proxmox-kernel-helper 8.1.0).
         None => (
-            Outlook::fails_if(kernels.loader.kind != LoaderKind::BootTool),
+            BootForecast::fails_if(kernels.loader.kind != LoaderKind::BootTool),
             "has no initrd",
         ),
         Some(0) => (Fails, "has an empty initrd"),
@@ -98,7 +98,7 @@ fn initrd_problem(
     };
 
     let version = &next.version;
-    Some(outlook.problem(
+    Some(forecast.problem(
         &["initrd", version],
         format!("the next kernel, {version}, {lack}"),
         format!(

@@ -9,8 +9,8 @@ use facts::report::Facts as _;
 use facts::system::kernel::{Kernels, Loader, LoaderKind, version_numbers};
 
 use crate::cluster::FreshNode;
+use crate::fault::BootForecast::{Fails, MightFail, WeakPoint};
 use crate::fault::BootProblem;
-use crate::fault::Outlook::{Fails, MightFail, WeakPoint};
 
 /// From this version on, in Proxmox VE 9, the package systemd-boot installs itself as the loader.
 const SELF_INSTALLING: u64 = 257;
@@ -31,12 +31,12 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
 
     // The node has booted with this GRUB, unless it was upgraded since.
     let booted_at = node.power().and_then(|power| power.booted_at);
-    let grub_outlook = match (loader.grub_installed_at, booted_at) {
+    let grub_forecast = match (loader.grub_installed_at, booted_at) {
         (Some(installed_at), Some(booted_at)) if installed_at < booted_at => WeakPoint,
         _ => MightFail,
     };
     if loader.has_stale_fallback {
-        problems.push(grub_outlook.problem(&["removable-path"], 
+        problems.push(grub_forecast.problem(&["removable-path"], 
             "upgrades of GRUB do not replace /boot/efi/EFI/BOOT/BOOTX64.EFI",
             "Run `echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean true' | debconf-set-selections` \
              and `apt install --reinstall grub-efi-amd64`.",
@@ -56,7 +56,7 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
         .into_iter()
         .any(|name| packages.versions.contains_key(name));
     if loader.kind == LoaderKind::Grub && !has_efi_grub {
-        problems.push(grub_outlook.problem(&["grub-efi"], 
+        problems.push(grub_forecast.problem(&["grub-efi"], 
             "it boots by UEFI without grub-efi-amd64, so upgrades of GRUB do not reach the EFI partition",
             "Run `apt install grub-efi-amd64`.",
         ));

@@ -13,7 +13,7 @@ mod units;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
-use crate::fault::{BootFault, BootProblem, Fault, Kind, Outlook};
+use crate::fault::{BootFault, BootForecast, BootProblem, Fault, Kind};
 use crate::world::World;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
@@ -29,25 +29,31 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         let all = [all_boot_problems(node), rejected.clone()].concat();
 
         // A boot that is known to fail has to be repaired first, and the change is usually its cause.
-        is_certain |= all.iter().any(|problem| problem.outlook == Outlook::Fails);
+        is_certain |= all
+            .iter()
+            .any(|problem| problem.forecast == BootForecast::Fails);
         if !is_certain {
             faults.extend(changes::fault(world, node));
         }
 
-        for outlook in [Outlook::Fails, Outlook::MightFail, Outlook::WeakPoint] {
+        for forecast in [
+            BootForecast::Fails,
+            BootForecast::MightFail,
+            BootForecast::WeakPoint,
+        ] {
             let mut problems = all.clone();
-            problems.retain(|problem| problem.outlook == outlook);
+            problems.retain(|problem| problem.forecast == forecast);
             if problems.is_empty() {
                 continue;
             }
 
             let kind = Kind::Boot(BootFault::Setup {
-                outlook,
+                forecast,
                 problems,
                 is_upgrading: is_upgrading(node),
             });
             let mut fault = Fault::on_node(node.name(), kind, Family::Boot);
-            if rejected.iter().any(|problem| problem.outlook == outlook) {
+            if rejected.iter().any(|problem| problem.forecast == forecast) {
                 fault
                     .witnesses
                     .insert(0, (node.name().clone(), Family::Rehearsal));
@@ -76,7 +82,7 @@ fn all_boot_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
     for mount in &boot.deviceless_mounts {
         let (place, device) = (&mount.mount_point, &mount.device);
         // The kernel's command line names the root device, but `/` can stay read-only.
-        problems.push(Outlook::fails_if(place != "/").problem(&["fstab", place], 
+        problems.push(BootForecast::fails_if(place != "/").problem(&["fstab", place], 
             format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
             "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
         ));

@@ -10,20 +10,20 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
-use crate::fault::{Blockage, BootFault, BootProblem, Fault, Kind, Outlook};
+use crate::fault::{BlockedServer, BootFault, BootForecast, BootProblem, Fault, Kind};
 use crate::topology::autostart::starts_by_itself;
 use crate::world::World;
 
 pub(super) fn rejected_configurations(node: &FreshNode<'_>) -> Vec<BootProblem> {
     let mut problems = Vec::new();
     for rejection in node.rehearsal().iter().flat_map(|tried| &tried.rejections) {
-        let (outlook, name, test) = match rejection.by {
-            Tester::Sshd => (Outlook::Fails, "sshd", "sshd -t"),
-            Tester::Ceph => (Outlook::Fails, "Ceph", "ceph-conf -L"),
+        let (forecast, name, test) = match rejection.by {
+            Tester::Sshd => (BootForecast::Fails, "sshd", "sshd -t"),
+            Tester::Ceph => (BootForecast::Fails, "Ceph", "ceph-conf -L"),
             // A node need not have any volume group.
-            Tester::Lvm => (Outlook::MightFail, "LVM", "lvmconfig"),
+            Tester::Lvm => (BootForecast::MightFail, "LVM", "lvmconfig"),
         };
-        problems.push(outlook.problem(
+        problems.push(forecast.problem(
             &["rejected", name],
             format!("{name} rejects its configuration: {}", rejection.error),
             format!("Correct that file, until `{test}` accepts it."),
@@ -85,21 +85,24 @@ pub(super) fn blocked_connections(world: &World<'_>) -> Option<Fault> {
     let mut all = Vec::new();
     for node in &world.nodes {
         for blocked in node.rehearsal().iter().flat_map(|tried| &tried.blocked) {
-            all.extend(blockage(world, node, blocked));
+            all.extend(blocked_server(world, node, blocked));
         }
     }
 
-    let clients = BTreeSet::from_iter(all.iter().map(|blockage| blockage.client.clone()));
+    let clients = BTreeSet::from_iter(
+        all.iter()
+            .map(|blocked_server| blocked_server.client.clone()),
+    );
     let fault = Fault::new(Element::Cluster, Kind::Boot(BootFault::Connections(all)));
     (!clients.is_empty()).then(|| fault.seen_by(&clients, Family::Rehearsal))
 }
 
 /// Returns `None` if nothing needs the server.
-fn blockage(
+fn blocked_server(
     world: &World<'_>,
     node: &FreshNode<'_>,
     blocked: &BlockedConnection,
-) -> Option<Blockage> {
+) -> Option<BlockedServer> {
     let address = blocked.server.ip();
     let purpose = match &blocked.service {
         Service::Ceph => Purpose::CephPublic,
@@ -120,7 +123,7 @@ fn blockage(
         let mut links = other.known_links().iter();
         links.any(|link| link.has_address(address))
     });
-    Some(Blockage {
+    Some(BlockedServer {
         client: node.name().clone(),
         purpose,
         server: blocked.server,

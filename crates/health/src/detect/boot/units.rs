@@ -10,8 +10,8 @@ use facts::system::units::{UnitStart, Units, is_essential};
 use facts::text::shell_command::ShellCommand;
 
 use crate::cluster::FreshNode;
+use crate::fault::BootForecast::{self, Fails, MightFail, WeakPoint};
 use crate::fault::BootProblem;
-use crate::fault::Outlook::{self, Fails, MightFail, WeakPoint};
 use crate::fault::Step;
 use crate::world::configured::next_boot_network_config;
 
@@ -44,12 +44,12 @@ fn ordering_cycle_problem(units: &Units) -> Option<BootProblem> {
         .cycles
         .iter()
         .find(|cycle| cycle.iter().any(|unit| is_essential(unit)));
-    let (outlook, cycle) = match harmful {
+    let (forecast, cycle) = match harmful {
         Some(cycle) => (MightFail, cycle),
         None => (WeakPoint, units.cycles.first()?),
     };
 
-    Some(outlook.problem(
+    Some(forecast.problem(
         &["cycle"],
         format!(
             "{} wait for each other, so systemd skips one of them",
@@ -111,13 +111,13 @@ fn skipped_unit_problem(
         }
         _ => true,
     };
-    let outlook =
-        Outlook::fails_if(outlook_without_unit(node, units, name)? == Fails && is_certain);
-    Some(outlook.problem(&["unit", name], format!("{name} {state}"), step))
+    let forecast =
+        BootForecast::fails_if(forecast_without_unit(node, units, name)? == Fails && is_certain);
+    Some(forecast.problem(&["unit", name], format!("{name} {state}"), step))
 }
 
-/// Returns the outlook of a boot without this unit, or `None` if the node does not need it.
-fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
+/// Returns the forecast of a boot without this unit, or `None` if the node does not need it.
+fn forecast_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<BootForecast> {
     let mut interfaces = match next_boot_network_config(node) {
         Some(network) => Vec::from_iter(&network.interfaces),
         None => Vec::new(),
@@ -133,14 +133,14 @@ fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Opti
         "networking" if !interfaces.is_empty() => {
             let has_other = starts_at_boot(units, "systemd-networkd.service")
                 || starts_at_boot(units, "NetworkManager.service");
-            return Some(Outlook::fails_if(!has_other));
+            return Some(BootForecast::fails_if(!has_other));
         }
         "corosync" if corosync.is_some() => return Some(Fails),
         "pve-cluster" => return Some(Fails),
         "pve-ha-lrm" => {
             let mut services = ha?.services();
             let has_own = services.any(|(_, service)| service.node.as_ref() == Some(node.name()));
-            return Some(Outlook::fails_if(has_own));
+            return Some(BootForecast::fails_if(has_own));
         }
         "pve-ha-crm" | "watchdog-mux" => ha.is_some(),
         "corosync-qdevice" => corosync?.quorum.device.is_some(),

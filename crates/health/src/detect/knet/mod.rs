@@ -27,7 +27,7 @@ use crate::world::World;
 use crate::world::delay::Delay;
 use crate::world::knet::{NodePair, configured_links};
 use crate::world::membership::reforming_ms;
-use crate::world::place::{Blame, Extent, Place};
+use crate::world::place::{Blame, FaultyPart, Place};
 use crate::world::port;
 use crate::world::thresholds::FLAP_WINDOW_MS;
 use crate::world::transfer::{self, Transfer};
@@ -60,7 +60,7 @@ enum Mode {
 }
 
 /// One node in one corosync network.
-type Party<'a> = (&'a NodeName, LinkNumber);
+type NodeLink<'a> = (&'a NodeName, LinkNumber);
 
 /// One kind of measurement, of all connections.
 struct Survey<'s, 'a> {
@@ -119,7 +119,7 @@ impl<'s> Survey<'s, '_> {
         }
     }
 
-    fn probes(&self) -> Vec<Probe<Party<'s>>> {
+    fn probes(&self) -> Vec<Probe<NodeLink<'s>>> {
         let mut probes = Vec::new();
         for pair in self.measures.keys() {
             let Some(value) = self.value(pair) else {
@@ -162,7 +162,7 @@ impl<'s> Survey<'s, '_> {
 
         let probes = self.probes();
         let mut located = locate(&probes, |_| true);
-        located.blame_common_parties(&probes);
+        located.blame_common_endpoints(&probes);
 
         let mut found: Vec<(Place, BTreeSet<NodePair>)> = Vec::new();
         for name in self.blamed_nodes(&located) {
@@ -172,14 +172,14 @@ impl<'s> Survey<'s, '_> {
 
             // Its ports are suspects only while its corosync runs.
             let mut ends = BTreeMap::new();
-            for party in located
+            for endpoint in located
                 .drops
                 .keys()
                 .filter(|(node, _)| *node == name && self.world.runs_corosync(name))
             {
-                ends.extend(self.end(*party, None).map(|end| (end, Loss::All)));
+                ends.extend(self.end(*endpoint, None).map(|end| (end, Loss::All)));
             }
-            let place = Place::new(Extent::Node(name.clone()), ends);
+            let place = Place::new(FaultyPart::Node(name.clone()), ends);
             found.push((place, pairs.cloned().collect()));
         }
 
@@ -188,28 +188,30 @@ impl<'s> Survey<'s, '_> {
             faulty: faulty.clone(),
             ..Blame::default()
         };
-        for party in &located.sound {
+        for endpoint in &located.sound {
             blame
                 .sound
-                .extend(self.end(*party, None).map(|end| end.port_id()));
+                .extend(self.end(*endpoint, None).map(|end| end.port_id()));
         }
-        for party in located
+        for endpoint in located
             .drops
             .keys()
-            .filter(|party| open.iter().any(|pair| pair.has_end(party)))
+            .filter(|endpoint| open.iter().any(|pair| pair.has_end(endpoint)))
         {
             blame
                 .drops
-                .extend(self.end(*party, None).map(|end| (end, Loss::All)));
+                .extend(self.end(*endpoint, None).map(|end| (end, Loss::All)));
         }
         for place in self.world.places(blame) {
-            let is_here = |party: &Party<'_>| {
-                self.end(*party, None)
+            let is_here = |endpoint: &NodeLink<'_>| {
+                self.end(*endpoint, None)
                     .is_some_and(|end| place.ends.contains_key(&end))
             };
-            let here = Vec::from_iter(located.drops.keys().filter(|party| is_here(party)));
+            let here = Vec::from_iter(located.drops.keys().filter(|endpoint| is_here(endpoint)));
             let pairs = open
-                .extract_if(.., |pair| here.iter().any(|party| pair.has_end(party)))
+                .extract_if(.., |pair| {
+                    here.iter().any(|endpoint| pair.has_end(endpoint))
+                })
                 .cloned()
                 .collect();
             found.push((place, pairs));
@@ -240,12 +242,13 @@ impl<'s> Survey<'s, '_> {
 
     /// Returns the blamed nodes on which no single card is to blame: their links are on several, or
     /// on unknown ones, or they have none left.
-    fn blamed_nodes(&self, located: &Located<Party<'s>>) -> Vec<&'s NodeName> {
+    fn blamed_nodes(&self, located: &Located<NodeLink<'s>>) -> Vec<&'s NodeName> {
         let mut nodes = Vec::new();
         for name in BTreeSet::from_iter(located.drops.keys().map(|(name, _)| *name)) {
             let blamed = located.drops.keys().filter(|(node, _)| *node == name);
-            let ports =
-                BTreeSet::from_iter(blamed.map(|party| self.end(*party, None).map(|end| end.port)));
+            let ports = BTreeSet::from_iter(
+                blamed.map(|endpoint| self.end(*endpoint, None).map(|end| end.port)),
+            );
 
             let is_cut_off = self.mode == Mode::Down && self.has_only_bad_connections(name);
             if is_cut_off || ports.len() > 1 || ports.contains(&None) {
@@ -259,7 +262,7 @@ impl<'s> Survey<'s, '_> {
     fn place_between(
         &self,
         pairs: &BTreeSet<NodePair>,
-        located: &Located<Party<'s>>,
+        located: &Located<NodeLink<'s>>,
         faulty: &BTreeSet<PortId>,
     ) -> Place {
         let loss = if matches!(self.mode, Mode::Down | Mode::OneWay) {
@@ -273,8 +276,8 @@ impl<'s> Survey<'s, '_> {
         };
         for split in &located.splits {
             let [left, right] = &split.sides;
-            let has_side_of = |pair: &NodePair, side: &BTreeSet<Party<'_>>| {
-                side.iter().any(|party| pair.has_end(party))
+            let has_side_of = |pair: &NodePair, side: &BTreeSet<NodeLink<'_>>| {
+                side.iter().any(|endpoint| pair.has_end(endpoint))
             };
             if !pairs
                 .iter()
@@ -283,10 +286,10 @@ impl<'s> Survey<'s, '_> {
                 continue;
             }
 
-            let ends = |own: &BTreeSet<Party<'_>>, far: &BTreeSet<Party<'_>>| {
+            let ends = |own: &BTreeSet<NodeLink<'_>>, far: &BTreeSet<NodeLink<'_>>| {
                 let peer = far.first().map(|(name, _)| *name);
                 own.iter()
-                    .filter_map(|party| self.end(*party, peer))
+                    .filter_map(|endpoint| self.end(*endpoint, peer))
                     .collect()
             };
             blame.splits.push(Split {
@@ -298,12 +301,12 @@ impl<'s> Survey<'s, '_> {
         let mut places = self.world.places(blame);
         match (places.pop(), places.is_empty()) {
             (Some(only), true) => only,
-            _ => Place::new(Extent::Between, BTreeMap::new()),
+            _ => Place::new(FaultyPart::Between, BTreeMap::new()),
         }
     }
 
     /// Returns where a node's corosync link leaves it: towards `peer`, or else towards all nodes.
-    fn end(&self, (node, link): Party<'_>, peer: Option<&NodeName>) -> Option<End> {
+    fn end(&self, (node, link): NodeLink<'_>, peer: Option<&NodeName>) -> Option<End> {
         let need = self.world.graph.need(node, &Purpose::Corosync(link))?;
         let mut paths = need.paths.iter().filter(|path| !path.is_backup);
         let stack = need.only_stack().or_else(|| {
@@ -326,10 +329,12 @@ impl<'s> Survey<'s, '_> {
         // One port can account for one or two pairs, so they do not show that a network has failed.
         let is_whole_network = !place.is_at_ends && known.len() >= 3 && known.len() == pairs.len();
 
-        let at = match (&place.extent, pairs.first()) {
+        let at = match (&place.part, pairs.first()) {
             (_, Some(pair)) if is_whole_network => Element::Network(pair.link),
-            (Extent::Between | Extent::Cable(_), Some(pair)) if pairs.len() == 1 => pair.element(),
-            (Extent::Between, Some(pair)) => Element::Network(pair.link),
+            (FaultyPart::Between | FaultyPart::Cable(_), Some(pair)) if pairs.len() == 1 => {
+                pair.element()
+            }
+            (FaultyPart::Between, Some(pair)) => Element::Network(pair.link),
             _ => place.element(),
         };
 
@@ -443,7 +448,7 @@ impl<'s> Survey<'s, '_> {
         // Two nodes have no further pair that could report.
         let has_more_pairs = world.nodelist().is_none_or(|conf| conf.nodes.len() > 2);
 
-        let is_cut_off = matches!(&fault.place.extent, Extent::Node(name) if self.has_only_bad_connections(name));
+        let is_cut_off = matches!(&fault.place.part, FaultyPart::Node(name) if self.has_only_bad_connections(name));
 
         match fault.trouble {
             // A node without any link is about to leave the membership, which is the news. Its
@@ -496,8 +501,8 @@ impl<'s> Survey<'s, '_> {
 
 /// Returns a backup or migration that shares a port with one of these links. One that fills the port
 /// comes first.
-fn competing_transfer(world: &World<'_>, parties: BTreeSet<Party<'_>>) -> Option<Transfer> {
-    parties
+fn competing_transfer(world: &World<'_>, endpoints: BTreeSet<NodeLink<'_>>) -> Option<Transfer> {
+    endpoints
         .into_iter()
         .filter_map(|(name, link)| transfer::on_link(world, name, link))
         .flatten()
@@ -531,16 +536,16 @@ fn retransmits(world: &World<'_>) -> Option<Fault> {
     let first = world
         .nodelist()
         .and_then(|conf| configured_links(conf).pop_first());
-    let parties = world
+    let endpoints = world
         .nodes
         .iter()
         .filter_map(|node| Some((node.name(), first?)));
     let fault = KnetFault {
         trouble: KnetTrouble::Retransmits(counts.clone()),
-        place: Place::new(Extent::Between, BTreeMap::new()),
+        place: Place::new(FaultyPart::Between, BTreeMap::new()),
         pairs: BTreeSet::new(),
         is_whole_network: false,
-        transfer: competing_transfer(world, parties.collect()),
+        transfer: competing_transfer(world, endpoints.collect()),
         delay: Delay::CONFIRM,
     };
     Some(Fault {

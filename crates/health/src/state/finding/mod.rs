@@ -121,7 +121,7 @@ pub struct Finding {
     pub prediction: Option<Box<Prediction>>,
     /// The historical values that the rule compared the current state with, such as a port's best
     /// speed.
-    pub recalls: BTreeSet<(NodeName, RememberedValue)>,
+    pub remembered: BTreeSet<(NodeName, RememberedValue)>,
 }
 
 impl Finding {
@@ -155,7 +155,7 @@ impl Finding {
             last_event_ms: None,
             ends_with: None,
             prediction: None,
-            recalls: BTreeSet::new(),
+            remembered: BTreeSet::new(),
         }
     }
 

@@ -118,7 +118,7 @@ impl Health<'_> {
         let mut elements = Vec::new();
         for (purpose, network) in self.world.guest_networks().of(name) {
             let need = self.world.graph.need(name, purpose);
-            if network.sign.is_doubt() || network.troubled.iter().any(|card| card.asks) {
+            if network.sign.is_doubtful() || network.troubled.iter().any(|card| card.asks) {
                 elements.extend(
                     need.filter(|need| is_selected(need))
                         .map(|need| need.on(name)),
@@ -130,7 +130,7 @@ impl Health<'_> {
 
     /// Whether this is a guest network whose guests suffer, and that is not seen to work.
     pub fn is_in_doubt(&self, element: &Element) -> bool {
-        matches!(element, Element::Need(node, purpose) if self.world.guest_sign(node, purpose).is_doubt())
+        matches!(element, Element::Need(node, purpose) if self.world.guest_sign(node, purpose).is_doubtful())
     }
 
     /// Whether guests run in a network, and nothing but echo tests between bridges speaks against it.

@@ -77,7 +77,7 @@ impl Health<'_> {
                 && past.chassis.as_ref().is_some_and(|it| it.port.is_some())
             {
                 found
-                    .recalls
+                    .remembered
                     .insert((node.clone(), past.remembered_switch(port)));
             }
         }

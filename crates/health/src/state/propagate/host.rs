@@ -7,7 +7,7 @@ use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::element::purpose::Purpose;
 use crate::fault::{
-    Blockage, BootFault, HostFault, RejoinFault, RejoinProblem, ReplicationFault, StartFault,
+    BlockedServer, BootFault, HostFault, RejoinFault, RejoinProblem, ReplicationFault, StartFault,
 };
 use crate::state::{ExplainedBy, State};
 use crate::topology::{Defect, storages};
@@ -61,10 +61,14 @@ pub(super) fn spread<'h>(fault: &'h HostFault, spread: &mut Spread<'h>) {
 
 pub(super) fn spread_boot<'h>(fault: &'h BootFault, spread: &mut Spread<'h>) {
     if let BootFault::Connections(all) = fault {
-        for blockage in all {
-            spread.affect([&blockage.client].into_iter().chain(&blockage.host));
+        for blocked_server in all {
+            spread.affect(
+                [&blocked_server.client]
+                    .into_iter()
+                    .chain(&blocked_server.host),
+            );
         }
-        let need = |it: &Blockage| Element::Need(it.client.clone(), it.purpose.clone());
+        let need = |it: &BlockedServer| Element::Need(it.client.clone(), it.purpose.clone());
         spread.show_at(all.iter().map(need));
     }
 

@@ -225,7 +225,7 @@ impl Health<'_> {
                 can_be_spike: profile.seen == Seen::Spike,
                 is_plain_outage: profile.seen == Seen::Outage,
                 last_event_ms: fault.last_event_ms,
-                recalls: fault.recalls.iter().cloned().collect(),
+                remembered: fault.remembered.iter().cloned().collect(),
                 ..Finding::new(Severity::Info, fault.at.clone(), "")
             },
             lost_needs: Vec::new(),

@@ -19,8 +19,8 @@ use crate::topology::{Graph, Need};
 use crate::world::World;
 use crate::world::knet::NodePair;
 use crate::world::membership::lacks_quorum;
-use crate::world::place::Extent;
-use crate::world::presence::Standing;
+use crate::world::place::FaultyPart;
+use crate::world::presence::Liveness;
 
 /// Corosync loses its token from this share of lost packets, if it has no other link. The number is
 /// a judgement.
@@ -227,7 +227,7 @@ impl Health<'_> {
         spread: &mut Spread<'_>,
     ) {
         let place = &fault.place;
-        if let Extent::Servers { .. } = place.extent {
+        if let FaultyPart::Servers { .. } = place.part {
             // A fault of the ports at which it shows explains a loss on the way to a server.
             spread.show_at(users.iter().map(|(name, need)| need.on(name)));
             let lost = spread.lost_needs.iter();
@@ -352,7 +352,7 @@ impl Health<'_> {
                 spread.show_at(troubled);
             }
             self.explain_parted_nodes(spread);
-        } else if let Extent::Switch(Some(_)) = place.extent {
+        } else if let FaultyPart::Switch(Some(_)) = place.part {
             // The failure of a single VLAN does not show that a switch hangs.
             let vlans = BTreeSet::from_iter(place.ends.keys().map(|end| end.vlan));
             if vlans.len() > 1 || vlans.contains(&None) {
@@ -426,7 +426,7 @@ impl Health<'_> {
         spread.found.suspects = fault.place.suspects();
 
         // The peers see the links to a node come back, even if its agent does not.
-        if let Extent::Node(name) = &fault.place.extent {
+        if let FaultyPart::Node(name) = &fault.place.part {
             let mut links = spread.found.shows_at().iter();
             let towards = links.find(|link| matches!(link, Element::Knet { to, .. } if to == name));
             spread.found.ends_with = towards.cloned();
@@ -486,7 +486,7 @@ impl Health<'_> {
                 return false;
             };
             // The links to a node that is off are no loss of redundancy.
-            let is_member = |name| self.world.presence(name).standing != Standing::Down;
+            let is_member = |name| self.world.presence(name).liveness != Liveness::Down;
             is_member(from)
                 && is_member(to)
                 && links

@@ -271,16 +271,16 @@ fn boot_stakes(fault: &BootFault, spread: &Spread<'_>) -> Stakes {
             stakes_of_nodes(spread, Stake::Files, State::Broken)
         }
         BootFault::Setup {
-            outlook: Outlook::WeakPoint,
+            forecast: BootForecast::WeakPoint,
             ..
         } => Stakes::new(),
-        BootFault::Setup { outlook, .. } => of_boot(*outlook == Outlook::Fails),
+        BootFault::Setup { forecast, .. } => of_boot(*forecast == BootForecast::Fails),
         BootFault::Changed(_) => of_boot(false),
         BootFault::Mounts { stranded, .. } => of_boot(!stranded.is_empty()),
         BootFault::Connections(all) => {
             let mut stakes = of_boot(true);
             // Each guest that arrives has connections of its own to Ceph.
-            for Blockage {
+            for BlockedServer {
                 client, purpose, ..
             } in all
             {

@@ -4,7 +4,7 @@
 //! Ceph's heartbeats, ARP, and the guests that other nodes hear. [`locate`] finds the fewest ends that explain the failed ones, and
 //! `world::place` says which port, switch or cable those ends have in common.
 //!
-//! A failed probe alone blames nobody. A party is blamed if its partners work with others, or if it
+//! A failed probe alone blames nobody. An endpoint is blamed if its partners work with others, or if it
 //! takes part in nearly all lost packets.
 
 mod probe;
@@ -33,7 +33,7 @@ pub struct Split<P = End> {
 pub(crate) struct Located<P> {
     pub(crate) drops: BTreeMap<P, Loss>,
     pub(crate) splits: Vec<Split<P>>,
-    /// The partners of the blamed parties. They work with others.
+    /// The partners of the blamed endpoints. They work with others.
     pub(crate) sound: BTreeSet<P>,
 }
 
@@ -47,8 +47,8 @@ impl<P> Default for Located<P> {
     }
 }
 
-/// Finds the parties that drop frames, and the groups that do not reach each other, from all test
-/// results. `is_spread` accepts a party that uses another port for some of its partners.
+/// Finds the endpoints that drop frames, and the groups that do not reach each other, from all test
+/// results. `is_spread` accepts an endpoint that uses another port for some of its partners.
 pub(crate) fn locate<P: Ord + Clone>(
     all: &[Probe<P>],
     is_spread: impl Fn(&P) -> bool,
@@ -67,15 +67,15 @@ pub(crate) fn locate<P: Ord + Clone>(
         }
 
         let passed = Passed::new(all, loss);
-        for party in passed.blamed_parties(&failed, loss) {
-            located.drops.entry(party.clone()).or_insert(loss);
+        for endpoint in passed.blamed_endpoints(&failed, loss) {
+            located.drops.entry(endpoint.clone()).or_insert(loss);
         }
 
         failed.retain(|test| {
             let is_explained = test
-                .parties()
+                .endpoints()
                 .iter()
-                .any(|party| located.drops.contains_key(party));
+                .any(|endpoint| located.drops.contains_key(endpoint));
             !is_explained && (loss != Loss::All || test.is_certain)
         });
         let (within, between): (Vec<_>, Vec<_>) = failed
@@ -86,7 +86,7 @@ pub(crate) fn locate<P: Ord + Clone>(
     }
 
     for probe in all {
-        let [from, to] = probe.parties();
+        let [from, to] = probe.endpoints();
         match (
             located.drops.contains_key(from),
             located.drops.contains_key(to),
@@ -100,7 +100,7 @@ pub(crate) fn locate<P: Ord + Clone>(
 }
 
 impl<P: Ord + Clone> Located<P> {
-    /// Explains failed tests between parties that both work with others. That can be chance, unless
+    /// Explains failed tests between endpoints that both work with others. That can be chance, unless
     /// the loss has lasted or the pair has its own way: one bad member of a bond loses only the partners
     /// hashed to it, and an overlay has a tunnel for each pair.
     fn add_bad_members(
@@ -111,15 +111,16 @@ impl<P: Ord + Clone> Located<P> {
     ) {
         let mut lasting = failed.to_vec();
         lasting.retain(|test| {
-            let has_own_way = test.parties().into_iter().any(&is_spread) || test.overlay.is_some();
+            let has_own_way =
+                test.endpoints().into_iter().any(&is_spread) || test.overlay.is_some();
             loss == Loss::Some || has_own_way
         });
 
         let loss = if loss == Loss::All { Loss::Some } else { loss };
         let mut pairs = lost_by_pair(lasting);
-        for party in likeliest_parties(&pairs) {
-            self.drops.insert(party.clone(), loss);
-            pairs.retain(|pair, _| !pair.contains(&party));
+        for endpoint in likeliest_endpoints(&pairs) {
+            self.drops.insert(endpoint.clone(), loss);
+            pairs.retain(|pair, _| !pair.contains(&endpoint));
         }
 
         for pair in pairs.into_keys().take(MAX_SPLITS) {
@@ -129,74 +130,74 @@ impl<P: Ord + Clone> Located<P> {
     }
 
     /// Blames what the failed pairs have in common, for a source that can lack passed probes.
-    pub(crate) fn blame_common_parties(&mut self, all: &[Probe<P>]) {
+    pub(crate) fn blame_common_endpoints(&mut self, all: &[Probe<P>]) {
         let mut open = Vec::from_iter(all);
         open.retain(|probe| {
             let is_explained = probe
-                .parties()
+                .endpoints()
                 .iter()
-                .any(|party| self.drops.contains_key(party));
+                .any(|endpoint| self.drops.contains_key(endpoint));
             probe.delivery == Delivery::Lost && !is_explained
         });
 
-        for party in likeliest_parties(&lost_by_pair(open)) {
-            self.drops.insert(party.clone(), Loss::All);
+        for endpoint in likeliest_endpoints(&lost_by_pair(open)) {
+            self.drops.insert(endpoint.clone(), Loss::All);
             self.splits
-                .retain(|split| !split.sides.contains(&set_of_one(party)));
+                .retain(|split| !split.sides.contains(&set_of_one(endpoint)));
         }
     }
 }
 
-/// Returns the thousandths of their packets that each two parties lose, in the worse direction.
+/// Returns the thousandths of their packets that each two endpoints lose, in the worse direction.
 fn lost_by_pair<P: Ord>(failed: Vec<&Probe<P>>) -> BTreeMap<[&P; 2], u32> {
     let mut pairs = BTreeMap::new();
     for probe in failed {
-        let [from, to] = probe.parties();
+        let [from, to] = probe.endpoints();
         let lost = pairs.entry([from.min(to), from.max(to)]).or_insert(1);
         *lost = probe.figures.sample.permille().max(*lost);
     }
     pairs
 }
 
-/// Returns the parties that lose packets with several partners, and far more than those lose with
+/// Returns the endpoints that lose packets with several partners, and far more than those lose with
 /// anybody else. Loss is random, so a bad port can show none on some paths, and a good one a little
 /// (test `stray_loss_does_not_hide_a_lossy_port`). The factor of two is a judgement.
-fn likeliest_parties<'a, P: Ord>(pairs: &BTreeMap<[&'a P; 2], u32>) -> Vec<&'a P> {
-    let mut by_party: BTreeMap<&P, BTreeMap<&P, u32>> = BTreeMap::new();
+fn likeliest_endpoints<'a, P: Ord>(pairs: &BTreeMap<[&'a P; 2], u32>) -> Vec<&'a P> {
+    let mut by_endpoint: BTreeMap<&P, BTreeMap<&P, u32>> = BTreeMap::new();
     for (&[one, other], &lost) in pairs {
-        by_party.entry(one).or_default().insert(other, lost);
-        by_party.entry(other).or_default().insert(one, lost);
+        by_endpoint.entry(one).or_default().insert(other, lost);
+        by_endpoint.entry(other).or_default().insert(one, lost);
     }
 
     let mut likeliest = Vec::new();
-    for (party, own) in &by_party {
+    for (endpoint, own) in &by_endpoint {
         // Its worst pair speaks as much against the partner.
         let worst = own.values().copied().max().unwrap_or_default();
         let support = own.values().sum::<u32>() - worst;
 
         let mut elsewhere = 0;
         for (pair, lost) in pairs {
-            if !pair.contains(party) && pair.iter().any(|end| own.contains_key(end)) {
+            if !pair.contains(endpoint) && pair.iter().any(|end| own.contains_key(end)) {
                 elsewhere += lost;
             }
         }
         if support > 2 * elsewhere {
-            likeliest.push(*party);
+            likeliest.push(*endpoint);
         }
     }
     likeliest
 }
 
-/// The passed tests, and the groups of parties that they connect.
+/// The passed tests, and the groups of endpoints that they connect.
 struct Passed<'a, P> {
     senders: BTreeSet<&'a P>,
     receivers: BTreeSet<&'a P>,
-    /// The first member of each party's group. A party without any passed test is in no group.
+    /// The first member of each endpoint's group. An endpoint without any passed test is in no group.
     leaders: BTreeMap<&'a P, &'a P>,
 }
 
 impl<'a, P: Ord + Clone> Passed<'a, P> {
-    /// Collects the tests that passed with respect to `loss`, and groups the parties that they
+    /// Collects the tests that passed with respect to `loss`, and groups the endpoints that they
     /// connect.
     fn new(all: &'a [Probe<P>], loss: Loss) -> Self {
         let (mut senders, mut receivers) = (BTreeSet::new(), BTreeSet::new());
@@ -215,9 +216,9 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
         let mut leaders: BTreeMap<&P, &P> = BTreeMap::new();
         while let Some((leader, mut pending)) = partners.pop_first() {
             leaders.insert(leader, leader);
-            while let Some(party) = pending.pop() {
-                leaders.insert(party, leader);
-                pending.extend(partners.remove(party).unwrap_or_default());
+            while let Some(endpoint) = pending.pop() {
+                leaders.insert(endpoint, leader);
+                pending.extend(partners.remove(endpoint).unwrap_or_default());
             }
         }
         Self {
@@ -227,8 +228,8 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
         }
     }
 
-    /// Returns the parties that fail in one direction with everybody, while their partners do not.
-    fn blamed_parties(&self, failed: &[&'a Probe<P>], loss: Loss) -> BTreeSet<&'a P> {
+    /// Returns the endpoints that fail in one direction with everybody, while their partners do not.
+    fn blamed_endpoints(&self, failed: &[&'a Probe<P>], loss: Loss) -> BTreeSet<&'a P> {
         let (mut mute, mut deaf, mut blamed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for test in failed {
             let (sender, receiver) = (self.bad_sender(test), self.bad_receiver(test));
@@ -243,34 +244,37 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
         // `firewall_on_one_node_or_all_is_no_fault`).
         blamed.extend(&mute & &deaf);
 
-        // Two parties that fail only with each other are alternatives, not two faults.
+        // Two endpoints that fail only with each other are alternatives, not two faults.
         let mut confirmed = BTreeSet::new();
         for test in failed {
-            let [from, to] = test.parties();
+            let [from, to] = test.endpoints();
             if blamed.contains(from) != blamed.contains(to) {
                 confirmed.extend([from, to]);
             }
         }
 
         // A partner can have passed its other tests by chance, so a partial loss needs two.
-        confirmed.retain(|party| {
-            let own = failed.iter().filter(|test| test.parties().contains(party));
-            loss != Loss::Some || BTreeSet::from_iter(own.flat_map(|test| test.parties())).len() > 2
+        confirmed.retain(|endpoint| {
+            let own = failed
+                .iter()
+                .filter(|test| test.endpoints().contains(endpoint));
+            loss != Loss::Some
+                || BTreeSet::from_iter(own.flat_map(|test| test.endpoints())).len() > 2
         });
         &blamed & &confirmed
     }
 
-    /// Whether `party` belongs to another working group than `partner`. Then the fault is between the
-    /// groups, even if all of the party's tests in one direction have failed.
-    fn is_in_other_group(&self, party: &P, partner: &P) -> bool {
-        let leader = self.leaders.get(party);
+    /// Whether `endpoint` belongs to another working group than `partner`. Then the fault is between the
+    /// groups, even if all of the endpoint's tests in one direction have failed.
+    fn is_in_other_group(&self, endpoint: &P, partner: &P) -> bool {
+        let leader = self.leaders.get(endpoint);
         leader.is_some() && leader != self.leaders.get(partner)
     }
 
     /// Returns the sender of a failed test if it has reached nobody, while the receiver gets frames
     /// from others.
     fn bad_sender(&self, test: &'a Probe<P>) -> Option<&'a P> {
-        let [from, to] = test.parties();
+        let [from, to] = test.endpoints();
         let is_alone = !self.senders.contains(from) && self.receivers.contains(to);
         (is_alone && !self.is_in_other_group(from, to)).then_some(from)
     }
@@ -278,31 +282,31 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
     /// Returns the receiver of a failed test if nobody has reached it, while the sender reaches
     /// others.
     fn bad_receiver(&self, test: &'a Probe<P>) -> Option<&'a P> {
-        let [from, to] = test.parties();
+        let [from, to] = test.endpoints();
         let is_alone = !self.receivers.contains(to) && self.senders.contains(from);
         (is_alone && !self.is_in_other_group(to, from)).then_some(to)
     }
 
-    /// Returns the first member of the party's group, or the party itself if it is in none.
-    fn group_leader(&self, party: &'a P) -> &'a P {
-        self.leaders.get(party).copied().unwrap_or(party)
+    /// Returns the first member of the endpoint's group, or the endpoint itself if it is in none.
+    fn group_leader(&self, endpoint: &'a P) -> &'a P {
+        self.leaders.get(endpoint).copied().unwrap_or(endpoint)
     }
 
-    /// Whether passed tests connect both parties, and each has passed one in this direction.
+    /// Whether passed tests connect both endpoints, and each has passed one in this direction.
     fn is_within_group(&self, test: &'a Probe<P>) -> bool {
-        let [from, to] = test.parties();
+        let [from, to] = test.endpoints();
         self.group_leader(from) == self.group_leader(to)
             && self.senders.contains(from)
             && self.receivers.contains(to)
     }
 
-    /// Returns the pairs of groups or single parties that these failed tests separate.
+    /// Returns the pairs of groups or single endpoints that these failed tests separate.
     fn splits(&self, failed: &[&'a Probe<P>], loss: Loss) -> Vec<Split<P>> {
         let (mut groups, mut singles) = (BTreeSet::new(), BTreeSet::new());
         for test in failed {
-            let [from, to] = test.parties().map(|party| self.group_leader(party));
+            let [from, to] = test.endpoints().map(|endpoint| self.group_leader(endpoint));
             if from == to {
-                singles.insert(test.parties());
+                singles.insert(test.endpoints());
             } else {
                 groups.insert([from.min(to), from.max(to)]);
             }
@@ -322,17 +326,17 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
 
     fn group_members(&self, leader: &P) -> BTreeSet<P> {
         let mut members = set_of_one(leader);
-        for (party, own_leader) in &self.leaders {
+        for (endpoint, own_leader) in &self.leaders {
             if *own_leader == leader {
-                members.insert(P::clone(party));
+                members.insert(P::clone(endpoint));
             }
         }
         members
     }
 }
 
-fn set_of_one<P: Ord + Clone>(party: &P) -> BTreeSet<P> {
-    BTreeSet::from([party.clone()])
+fn set_of_one<P: Ord + Clone>(endpoint: &P) -> BTreeSet<P> {
+    BTreeSet::from([endpoint.clone()])
 }
 
 #[cfg(test)]
@@ -433,7 +437,7 @@ mod tests {
             [(2, 3), (2, 4), (3, 4)].contains(&(a, b))
         });
         for probe in &mut probes {
-            let is_at_port = probe.parties().contains(&&end(2));
+            let is_at_port = probe.endpoints().contains(&&end(2));
             probe.figures.sample = Sample::of_permille(if is_at_port { 100 } else { 20 });
         }
         // The port also has one path that chance has spared.

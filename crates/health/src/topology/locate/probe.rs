@@ -21,7 +21,7 @@ pub enum Loss {
     Large(u32),
 }
 
-/// The result of the tests from one party to another.
+/// The result of the tests from one endpoint to another.
 #[derive(Debug, Clone)]
 pub(crate) struct Probe<P = End> {
     pub from: P,
@@ -71,7 +71,7 @@ impl<P> Probe<P> {
         }
     }
 
-    pub(crate) fn parties(&self) -> [&P; 2] {
+    pub(crate) fn endpoints(&self) -> [&P; 2] {
         [&self.from, &self.to]
     }
 

@@ -227,7 +227,7 @@ impl Tested {
     fn add_echo_ports(&mut self, echoes: &[Probe<Station>]) {
         for echo in echoes {
             let ports = echo
-                .parties()
+                .endpoints()
                 .into_iter()
                 .filter_map(Station::end)
                 .map(End::port_id);
@@ -364,7 +364,7 @@ impl Tested {
             if frame.delivery != Delivery::Lossy {
                 continue;
             }
-            for end in frame.parties() {
+            for end in frame.endpoints() {
                 let figures = self.figures.entry(Station::Node(end.clone()));
                 figures.or_default().merge(frame.figures);
             }
@@ -753,7 +753,10 @@ fn uses_full_size_frames(need: &Need, stack: &Stack) -> bool {
 /// Returns the ports that sent or received at least one test frame successfully.
 fn working_ports(frames: &[Probe]) -> BTreeSet<PortId> {
     let passed = frames.iter().filter(|test| test.delivery != Delivery::Lost);
-    passed.flat_map(Probe::parties).map(End::port_id).collect()
+    passed
+        .flat_map(Probe::endpoints)
+        .map(End::port_id)
+        .collect()
 }
 
 /// Returns a port that takes part in frame tests now.

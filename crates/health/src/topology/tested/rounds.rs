@@ -49,7 +49,7 @@ pub(super) fn has_changed_link(node: &FreshNode<'_>) -> bool {
 pub(super) fn find_stalls(tests: &mut [Test<'_>], testers: &Testers<'_>) {
     let mut stalling = BTreeSet::new();
     for (test, echo) in tests.iter() {
-        let mut ends = test.parties().into_iter().filter_map(Station::end);
+        let mut ends = test.endpoints().into_iter().filter_map(Station::end);
         if test.delivery == Delivery::Passed
             && count_stalls(echo) >= MIN_STALLS
             && !ends.any(|end| {
@@ -157,9 +157,9 @@ pub(super) fn compare_with_neighbours(tests: &mut [Test<'_>]) {
     for (test, echo) in tests {
         let neighbour = lossy.iter().find(|(other, _)| {
             other
-                .parties()
+                .endpoints()
                 .iter()
-                .any(|end| test.parties().contains(end))
+                .any(|end| test.endpoints().contains(end))
         });
         let Some((neighbour, age_s)) = neighbour.filter(|_| test.delivery == Delivery::Passed)
         else {

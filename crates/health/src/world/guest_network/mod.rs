@@ -2,10 +2,10 @@
 //!
 //! On its own it says little. A guest without answers has lost its network or only its peer, and two
 //! such guests are no better witnesses, because they share their peers. So nothing here blames the
-//! network but [`hearing`], which compares what the nodes' bridges hear. The rest only decides whether
+//! network but [`broadcasts`], which compares what the nodes' bridges hear. The rest only decides whether
 //! a network counts as working, or is in doubt.
 
-mod hearing;
+mod broadcasts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;
 use crate::topology::locate::{Loss, Split};
 use crate::topology::tested::End;
-use hearing::Hearing;
+use broadcasts::HeardBroadcasts;
 
 /// A guest is a steady talker for this long after it was last seen to be one, which covers a reboot.
 const STEADY_FOR_MS: u64 = 900_000;
@@ -84,7 +84,7 @@ struct Members<'a> {
 
 impl Sign {
     /// Whether the guests suffer, and the network can be the reason.
-    pub(crate) fn is_doubt(self) -> bool {
+    pub(crate) fn is_doubtful(self) -> bool {
         match self {
             Self::None | Self::Answered | Self::Passes => false,
             Self::FellSilent | Self::Unanswered | Self::CutOff => true,
@@ -140,21 +140,21 @@ impl GuestNetworks {
             let mut troubled = own.troubled.iter();
             troubled.any(|card| !own.is_answered || (card.asks && card.was_steady))
         });
-        let hearing = match is_needed {
-            true => Hearing::new(world, network),
-            false => Hearing::default(),
+        let broadcasts = match is_needed {
+            true => HeardBroadcasts::new(world, network),
+            false => HeardBroadcasts::default(),
         };
-        let cut_off = hearing.locate(nodes, self);
+        let cut_off = broadcasts.locate(nodes, self);
 
         for own in nodes {
             let name = own.node.name();
             let sign = match cut_off.contains(name) {
                 true => Sign::CutOff,
-                false => own.sign(nodes, &hearing),
+                false => own.sign(nodes, &broadcasts),
             };
             let mut troubled = own.troubled.clone();
             for card in &mut troubled {
-                card.is_unheard = hearing.is_unheard(own, card);
+                card.is_unheard = broadcasts.is_unheard(own, card);
             }
 
             let networks = self.on_nodes.entry(name.clone()).or_default();
@@ -173,10 +173,10 @@ impl<'a> Members<'a> {
         node: &'a FreshNode<'a>,
         cards: Vec<(&'a GuestPort, Option<&'a CardTraffic>)>,
     ) -> Self {
-        let talks = &node.node.past.talks;
+        let card_histories = &node.node.past.card_histories;
         let answers = cards
             .iter()
-            .map(|(port, _)| talks.of(&port.name).answered_ms);
+            .map(|(port, _)| card_histories.of(&port.name).answered_ms);
         let last_answer_ms = answers.max().flatten();
 
         let (mut is_answered, mut troubled) = (false, Vec::new());
@@ -190,24 +190,24 @@ impl<'a> Members<'a> {
                 continue;
             }
 
-            let talk = talks.of(&port.name);
-            let was_steady = match talk.unanswered_since_ms {
+            let history = card_histories.of(&port.name);
+            let was_steady = match history.unanswered_since_ms {
                 Some(since_ms) => world.enrolled().any(|former| {
-                    let steady_ms = former.past.talks.of(&port.name).steady_ms;
+                    let steady_ms = former.past.card_histories.of(&port.name).steady_ms;
                     steady_ms.is_some_and(|at_ms| at_ms + STEADY_FOR_MS >= since_ms)
                 }),
-                None => talk.answered_ms.is_some() && talk.answered_ms == talk.steady_ms,
+                None => history.answered_ms.is_some() && history.answered_ms == history.steady_ms,
             };
             // An agent that has just started has counted too little to tell.
             let has_fallen_silent = was_steady
                 && traffic.is_some_and(|traffic| traffic.rounds.len() >= QUIET_ROUNDS)
-                && talk.answered_ms.map(|at_ms| at_ms + TOGETHER_MS) >= last_answer_ms;
-            if talk.unanswered_since_ms.is_some() || has_fallen_silent {
+                && history.answered_ms.map(|at_ms| at_ms + TOGETHER_MS) >= last_answer_ms;
+            if history.unanswered_since_ms.is_some() || has_fallen_silent {
                 troubled.push(TroubledCard {
                     port: (*port).clone(),
-                    asks: talk.unanswered_since_ms.is_some(),
+                    asks: history.unanswered_since_ms.is_some(),
                     was_steady,
-                    answered_ms: talk.answered_ms,
+                    answered_ms: history.answered_ms,
                     is_unheard: false,
                 });
             }
@@ -215,7 +215,7 @@ impl<'a> Members<'a> {
 
         // The network has worked since these began to ask, although that guest is quiet again.
         troubled.retain(|card| {
-            let since_ms = talks.of(&card.port.name).unanswered_since_ms;
+            let since_ms = card_histories.of(&card.port.name).unanswered_since_ms;
             is_answered || !card.asks || since_ms >= last_answer_ms
         });
         Self {
@@ -242,10 +242,10 @@ impl<'a> Members<'a> {
     }
 
     /// Judges a network that is not known to have cut its guests off.
-    fn sign(&self, all: &[Members<'_>], hearing: &Hearing<'_>) -> Sign {
+    fn sign(&self, all: &[Members<'_>], broadcasts: &HeardBroadcasts<'_>) -> Sign {
         if self
             .asking()
-            .any(|card| hearing.has_lost_the_outside(self, card))
+            .any(|card| broadcasts.has_lost_the_outside(self, card))
         {
             return Sign::Unanswered;
         }
@@ -263,7 +263,7 @@ impl<'a> Members<'a> {
                     .clone()
                     .all(|it| !it.is_answered || it.asking().next().is_some());
             let is_explained = |card| {
-                self.has_lost_its_peer(card, hearing) || (is_shared && self.gets_replies(card))
+                self.has_lost_its_peer(card, broadcasts) || (is_shared && self.gets_replies(card))
             };
             return match self.asking().all(is_explained) {
                 true => Sign::Passes,
@@ -275,7 +275,7 @@ impl<'a> Members<'a> {
         if self
             .troubled
             .iter()
-            .any(|card| hearing.is_missed_by_all(self, card))
+            .any(|card| broadcasts.is_missed_by_all(self, card))
         {
             return Sign::Unanswered;
         }
@@ -289,10 +289,10 @@ impl<'a> Members<'a> {
     }
 
     /// Whether the card only calls for a machine that does not reply, and the calls get through.
-    fn has_lost_its_peer(&self, card: &TroubledCard, hearing: &Hearing<'_>) -> bool {
+    fn has_lost_its_peer(&self, card: &TroubledCard, broadcasts: &HeardBroadcasts<'_>) -> bool {
         self.traffic(card).is_some_and(|traffic| {
             let mut latest = traffic.rounds.iter().take(GIVES_UP_ROUNDS);
-            !latest.any(|round| round.has_open_questions()) && hearing.passes(self, traffic)
+            !latest.any(|round| round.has_open_questions()) && broadcasts.passes(self, traffic)
         })
     }
 

@@ -58,7 +58,7 @@ impl Port {
                 Some(FarEnd::Switch(_)) => {
                     health
                         .world
-                        .plug(&(node.name().clone(), name.clone()))
+                        .cabled_port(&(node.name().clone(), name.clone()))
                         .switch_port
                 }
                 _ => None,

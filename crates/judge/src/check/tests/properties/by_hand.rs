@@ -15,7 +15,7 @@ use facts::proxmox::tasks::TaskKind;
 use facts::report::Family;
 use facts::system::power::PowerState;
 use quorum::event::{Event, QdeviceState};
-use quorum::forecast::{Forecast, Outlook};
+use quorum::forecast::{Forecast, PartitionForecast};
 
 /// One partition of the cluster, before the request is carried out.
 #[derive(Debug)]
@@ -104,11 +104,11 @@ pub(super) fn machine_confirms(situation: &Situation, gone: &BTreeSet<u32>) -> b
             voters
         };
         let after = Forecast::new(voters).step(&event).unwrap();
-        let outlooks = after.partitions();
+        let forecasts = after.partitions();
         quorate.iter().all(|id| {
-            let of = |outlook: &&Outlook| outlook.partition.nodes.contains(id);
-            let outlook = outlooks.iter().find(of).unwrap();
-            outlook.certain && outlook.partition.quorate
+            let of = |predicted: &&PartitionForecast| predicted.partition.nodes.contains(id);
+            let predicted = forecasts.iter().find(of).unwrap();
+            predicted.certain && predicted.partition.quorate
         })
     };
     !quorate.is_empty()

@@ -242,9 +242,9 @@ fn failed_move_ends_the_proof_until_a_guest_is_answered() {
     assert_eq!(stay(15), Answer::Warn);
     assert_eq!(alarms(&fixture), "");
 
-    let recalls = Vec::from_iter(fixture.problems().into_iter().flat_map(|it| it.recalls));
+    let remembered = Vec::from_iter(fixture.problems().into_iter().flat_map(|it| it.remembered));
     fixture.restart_collector();
-    fixture.cluster.recall(&recalls);
+    fixture.cluster.restore(&remembered);
     assert_eq!(answer(&fixture), Answer::Warn);
 
     set(&mut fixture, "pve-02", [Idle, Occasional]);

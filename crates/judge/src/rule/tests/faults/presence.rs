@@ -310,17 +310,17 @@ fn jobs_that_come_and_go_are_no_progress() {
 }
 
 #[test]
-fn standing_follows_the_agent_and_the_peers() {
-    use health::world::presence::Standing;
+fn liveness_follows_the_agent_and_the_peers() {
+    use health::world::presence::Liveness;
     let mut fixture = ClusterFixture::with_nodes(3);
     let node = crate::testing::node_name(3);
-    let standing = |fixture: &ClusterFixture| fixture.scene().world().presence(&node).standing;
+    let liveness = |fixture: &ClusterFixture| fixture.scene().world().presence(&node).liveness;
 
-    assert_eq!(standing(&fixture), Standing::Running);
+    assert_eq!(liveness(&fixture), Liveness::Running);
     fixture.connection("pve-03", ConnectionState::Silent);
-    assert_eq!(standing(&fixture), Standing::Unseen);
-    assert_eq!(standing(fixture.advance_s(21)), Standing::AgentSilent);
-    assert_eq!(standing(fixture.leave(3)), Standing::Down);
+    assert_eq!(liveness(&fixture), Liveness::Unseen);
+    assert_eq!(liveness(fixture.advance_s(21)), Liveness::AgentSilent);
+    assert_eq!(liveness(fixture.leave(3)), Liveness::Down);
     fixture.connection("pve-03", ConnectionState::Connected);
-    assert_eq!(standing(&fixture), Standing::CutOff);
+    assert_eq!(liveness(&fixture), Liveness::CutOff);
 }

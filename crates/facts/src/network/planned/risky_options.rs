@@ -13,14 +13,14 @@ use crate::network::link::Link;
 
 /// A changed option that might do harm.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Doubt {
+pub struct RiskyOption {
     pub interface: String,
     pub option: ConfOption,
-    pub kind: DoubtKind,
+    pub kind: OptionRisk,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DoubtKind {
+pub enum OptionRisk {
     /// An option that is not judged is new, or has another value.
     Added,
     /// An option that is not judged is gone.
@@ -34,8 +34,8 @@ pub enum DoubtKind {
     RivalRoute,
 }
 
-impl Doubt {
-    fn new(interface: &str, option: ConfOption, kind: DoubtKind) -> Self {
+impl RiskyOption {
+    fn new(interface: &str, option: ConfOption, kind: OptionRisk) -> Self {
         Self {
             interface: interface.to_owned(),
             option,
@@ -51,18 +51,18 @@ impl Doubt {
     }
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for RiskyOption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, option) = (&self.interface, &self.option);
         let effect = match self.kind {
-            DoubtKind::Removed => {
+            OptionRisk::Removed => {
                 return write!(f, "removing `{option}` from {name} has an unknown effect");
             }
-            DoubtKind::Added => "has an unknown effect",
-            DoubtKind::SpanningTree => "can block a port or make a loop",
-            DoubtKind::Unmonitored => "hides a dead port from the bond",
-            DoubtKind::Failover => "moves the traffic to a standby port",
-            DoubtKind::RivalRoute => "competes with another route",
+            OptionRisk::Added => "has an unknown effect",
+            OptionRisk::SpanningTree => "can block a port or make a loop",
+            OptionRisk::Unmonitored => "hides a dead port from the bond",
+            OptionRisk::Failover => "moves the traffic to a standby port",
+            OptionRisk::RivalRoute => "competes with another route",
         };
         write!(f, "`{option}` on {name} {effect}")
     }
@@ -73,33 +73,33 @@ pub(super) fn find(
     change: &Change<'_>,
     links: &Links<'_>,
     bonds: &BTreeMap<&str, Bond>,
-) -> Vec<Doubt> {
-    let mut doubts = changed_options(change);
-    doubts.extend(competing_gateways(change));
-    doubts.extend(competing_networks(change, links));
+) -> Vec<RiskyOption> {
+    let mut risky_options = changed_options(change);
+    risky_options.extend(competing_gateways(change));
+    risky_options.extend(competing_networks(change, links));
 
     for (name, kind) in &change.next.up {
-        doubts.extend(ovs_type_change(change, name));
+        risky_options.extend(ovs_type_change(change, name));
         if *kind == Kind::Bridge {
-            doubts.extend(spanning_tree_change(change, links, name));
+            risky_options.extend(spanning_tree_change(change, links, name));
         }
         if let Some(bond) = bonds.get(name) {
-            doubts.extend(lost_monitoring(change, bond));
-            doubts.extend(balancing_mode_change(change, bond));
-            doubts.extend(failover_to_new_primary(change, bond));
+            risky_options.extend(lost_monitoring(change, bond));
+            risky_options.extend(balancing_mode_change(change, bond));
+            risky_options.extend(failover_to_new_primary(change, bond));
         }
     }
-    doubts
+    risky_options
 }
 
 /// Returns a warning for each added, changed or removed option whose effect is not predicted. Order
 /// and place in the files do not count.
-fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
+fn changed_options(change: &Change<'_>) -> Vec<RiskyOption> {
     let (before, after) = (
         unjudged_options(&change.current),
         unjudged_options(&change.next),
     );
-    let mut doubts = Vec::new();
+    let mut risky_options = Vec::new();
 
     let mut replaced = BTreeSet::new();
     for &(name, option) in &after {
@@ -113,7 +113,7 @@ fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
             .link(name)
             .and_then(|link| has_option(link, option));
         if is_running.map_or(is_new, |is_running| !is_running) {
-            doubts.push(Doubt::new(name, option.clone(), DoubtKind::Added));
+            risky_options.push(RiskyOption::new(name, option.clone(), OptionRisk::Added));
         }
     }
 
@@ -121,10 +121,10 @@ fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
         // Options go with their interface, but a command can affect the whole node.
         let matters = change.next.up.contains_key(name) || option.is_command();
         if matters && !replaced.contains(&(name, &option.key)) {
-            doubts.push(Doubt::new(name, option.clone(), DoubtKind::Removed));
+            risky_options.push(RiskyOption::new(name, option.clone(), OptionRisk::Removed));
         }
     }
-    doubts
+    risky_options
 }
 
 /// Returns the applied options whose effect is not predicted, each with its interface.
@@ -150,20 +150,20 @@ fn has_option(link: &Link, option: &ConfOption) -> Option<bool> {
 }
 
 /// Returns the new gateways that have the same address family and metric as another one.
-fn competing_gateways(change: &Change<'_>) -> Vec<Doubt> {
+fn competing_gateways(change: &Change<'_>) -> Vec<RiskyOption> {
     let before = gateways_by_family_and_metric(&change.current);
-    let mut doubts = Vec::new();
+    let mut risky_options = Vec::new();
 
     for (slot, rivals) in gateways_by_family_and_metric(&change.next) {
         for rival in &rivals {
             let is_new = before.get(&slot).is_none_or(|old| !old.contains(rival));
             if is_new && rivals.len() > 1 {
                 let option = ConfOption::new("gateway", rival.1);
-                doubts.push(Doubt::new(rival.0, option, DoubtKind::RivalRoute));
+                risky_options.push(RiskyOption::new(rival.0, option, OptionRisk::RivalRoute));
             }
         }
     }
-    doubts
+    risky_options
 }
 
 /// Whether a default route is for IPv6, and its metric.
@@ -190,7 +190,7 @@ fn gateways_by_family_and_metric<'a>(
 }
 
 /// Returns the addresses that connect an interface to a network that another interface has too.
-fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
+fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<RiskyOption> {
     let mut networks: BTreeMap<_, BTreeMap<&str, _>> = BTreeMap::new();
     for (&name, link) in &links.by_name {
         for address in addresses::global_addresses(link) {
@@ -201,7 +201,7 @@ fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
         }
     }
 
-    let mut doubts = Vec::new();
+    let mut risky_options = Vec::new();
     for (network, members) in networks {
         for (name, address) in &members {
             let running = change.running.link(name).into_iter();
@@ -211,24 +211,28 @@ fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
             {
                 let option =
                     ConfOption::new("address", format!("{address}/{}", network.prefix_len()));
-                doubts.push(Doubt::new(name, option, DoubtKind::RivalRoute));
+                risky_options.push(RiskyOption::new(name, option, OptionRisk::RivalRoute));
             }
         }
     }
-    doubts
+    risky_options
 }
 
 /// Warns if an Open vSwitch port changes its type. The prediction keeps its running device.
-fn ovs_type_change(change: &Change<'_>, name: &str) -> Option<Doubt> {
+fn ovs_type_change(change: &Change<'_>, name: &str) -> Option<RiskyOption> {
     let before = change.current.details(name)?.ovs.kind.as_ref()?;
     let after = change.next.details(name)?.ovs.kind.as_ref()?;
 
     let option = ConfOption::new("ovs-type", after);
-    (before != after).then(|| Doubt::new(name, option, DoubtKind::Added))
+    (before != after).then(|| RiskyOption::new(name, option, OptionRisk::Added))
 }
 
 /// Warns if the change turns STP on or off on a bridge that has ports.
-fn spanning_tree_change(change: &Change<'_>, links: &Links<'_>, bridge: &str) -> Option<Doubt> {
+fn spanning_tree_change(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    bridge: &str,
+) -> Option<RiskyOption> {
     let before = change.running.link(bridge).is_some_and(|link| link.stp);
     let after = links.get(bridge)?.stp;
     if before == after || change.next.ports(bridge).is_empty() {
@@ -236,11 +240,11 @@ fn spanning_tree_change(change: &Change<'_>, links: &Links<'_>, bridge: &str) ->
     }
 
     let option = ConfOption::new("bridge-stp", if after { "on" } else { "off" });
-    Some(Doubt::new(bridge, option, DoubtKind::SpanningTree))
+    Some(RiskyOption::new(bridge, option, OptionRisk::SpanningTree))
 }
 
 /// Warns if the change turns off both MII and ARP monitoring of a bond.
-fn lost_monitoring(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
+fn lost_monitoring(change: &Change<'_>, bond: &Bond) -> Option<RiskyOption> {
     let name = bond.name.as_str();
     let running = change.running.bonds.get(name)?;
     if is_monitored(bond) || !is_monitored(running) {
@@ -248,7 +252,7 @@ fn lost_monitoring(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     }
 
     let option = ConfOption::new("bond-miimon", 0);
-    Some(Doubt::new(name, option, DoubtKind::Unmonitored))
+    Some(RiskyOption::new(name, option, OptionRisk::Unmonitored))
 }
 
 fn is_monitored(bond: &Bond) -> bool {
@@ -257,7 +261,7 @@ fn is_monitored(bond: &Bond) -> bool {
 
 /// Warns if a bond changes between load-balancing modes, which give the same paths but need
 /// different switch settings.
-fn balancing_mode_change(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
+fn balancing_mode_change(change: &Change<'_>, bond: &Bond) -> Option<RiskyOption> {
     let name = bond.name.as_str();
     let before = change.running.bonds.get(name)?.mode.as_ref()?;
     let after = bond.mode.as_ref()?;
@@ -266,7 +270,7 @@ fn balancing_mode_change(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     }
 
     let option = ConfOption::new("bond-mode", after);
-    Some(Doubt::new(name, option, DoubtKind::Added))
+    Some(RiskyOption::new(name, option, OptionRisk::Added))
 }
 
 fn is_balancing(mode: &BondMode) -> bool {
@@ -276,7 +280,7 @@ fn is_balancing(mode: &BondMode) -> bool {
 }
 
 /// Warns if `bond-primary` makes another port the bond's active one.
-fn failover_to_new_primary(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
+fn failover_to_new_primary(change: &Change<'_>, bond: &Bond) -> Option<RiskyOption> {
     let name = bond.name.as_str();
     let primary = change.next.details(name)?.bond_primary.as_ref()?;
     let before = change.running.bonds.get(name)?.active_slave.as_ref()?;
@@ -286,5 +290,5 @@ fn failover_to_new_primary(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     }
 
     let option = ConfOption::new("bond-primary", primary);
-    Some(Doubt::new(name, option, DoubtKind::Failover))
+    Some(RiskyOption::new(name, option, OptionRisk::Failover))
 }

@@ -36,10 +36,10 @@ const COMPARABLE_MS: u64 = 20_000;
 const ENOUGH_ROUNDS: usize = 3;
 
 /// An end, or `None` for the machines outside the cluster.
-type Party = Option<End>;
+type EndOrOutside = Option<End>;
 
 #[derive(Default)]
-pub(super) struct Hearing<'a> {
+pub(super) struct HeardBroadcasts<'a> {
     listeners: Vec<Listener<'a>>,
     /// The stations that are the nodes themselves, and their guests.
     inside: BTreeSet<u32>,
@@ -111,8 +111,8 @@ impl<'a> Listener<'a> {
     fn is_due_to_hear(&self, own: &Members<'_>, card: &TroubledCard) -> bool {
         let past = &self.node.node.past;
         let mut stations = own.counted().filter_map(|card| card.station);
-        let came_from_here =
-            card.answered_ms.is_none() && past.talks.of(&card.port.name).steady_ms.is_some();
+        let came_from_here = card.answered_ms.is_none()
+            && past.card_histories.of(&card.port.name).steady_ms.is_some();
         came_from_here || stations.any(|station| past.heard.contains(station))
     }
 
@@ -123,7 +123,7 @@ impl<'a> Listener<'a> {
     }
 }
 
-impl<'a> Hearing<'a> {
+impl<'a> HeardBroadcasts<'a> {
     pub(super) fn new(world: &'a World<'a>, network: &Purpose) -> Self {
         let mut inside = BTreeSet::new();
         for node in &world.nodes {
@@ -205,12 +205,12 @@ impl<'a> Hearing<'a> {
         let probes = self.probes(nodes);
         let mut located = locate::locate(&probes, |_| false);
         // On a quiet network, the witnesses hear nothing that would clear them.
-        located.blame_common_parties(&probes);
+        located.blame_common_endpoints(&probes);
 
         let mut failing = BTreeSet::new();
-        for (party, loss) in located.drops {
-            failing.extend(party.clone());
-            found.drops.extend(party.map(|end| (end, loss)));
+        for (endpoint, loss) in located.drops {
+            failing.extend(endpoint.clone());
+            found.drops.extend(endpoint.map(|end| (end, loss)));
         }
         found.sound.extend(located.sound.into_iter().flatten());
         for Split { loss, sides } in located.splits {
@@ -233,25 +233,29 @@ impl<'a> Hearing<'a> {
         cut_off
     }
 
-    fn probes(&self, nodes: &[Members<'_>]) -> Vec<Probe<Party>> {
-        let party = |listener: &Listener<'_>| Some(listener.end.clone());
+    fn probes(&self, nodes: &[Members<'_>]) -> Vec<Probe<EndOrOutside>> {
+        let endpoint = |listener: &Listener<'_>| Some(listener.end.clone());
         let mut probes = Vec::new();
         for own in nodes {
             let Some(here) = self.listener(own) else {
                 continue;
             };
             if own.is_answered {
-                probes.push(Probe::new(party(here), None, Delivery::Passed));
-                probes.push(Probe::new(None, party(here), Delivery::Passed));
+                probes.push(Probe::new(endpoint(here), None, Delivery::Passed));
+                probes.push(Probe::new(None, endpoint(here), Delivery::Passed));
             }
 
             for there in self.witnesses(own) {
                 if own.counted().any(|card| there.hears(card)) {
-                    probes.push(Probe::new(party(here), party(there), Delivery::Passed));
+                    probes.push(Probe::new(
+                        endpoint(here),
+                        endpoint(there),
+                        Delivery::Passed,
+                    ));
                 } else if own.has_lost_everything()
                     && own.asking().any(|it| there.has_lost(own, it))
                 {
-                    probes.push(Probe::new(party(here), party(there), Delivery::Lost));
+                    probes.push(Probe::new(endpoint(here), endpoint(there), Delivery::Lost));
                 }
             }
 
@@ -259,8 +263,8 @@ impl<'a> Hearing<'a> {
                 if let Some(there) = self.listener(other)
                     && misses_broadcasts((own, here), (other, there))
                 {
-                    probes.push(Probe::new(None, party(here), Delivery::Lost));
-                    probes.push(Probe::new(None, party(there), Delivery::Passed));
+                    probes.push(Probe::new(None, endpoint(here), Delivery::Lost));
+                    probes.push(Probe::new(None, endpoint(there), Delivery::Passed));
                 }
             }
         }

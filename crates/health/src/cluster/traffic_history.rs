@@ -23,10 +23,10 @@ pub(super) type BridgeVlan = (IfaceName, Option<VlanId>);
 
 /// By the name of the card's interface, which is the same on every node.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Talks(BTreeMap<IfaceName, Talk>);
+pub struct CardHistories(BTreeMap<IfaceName, CardHistory>);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub struct Talk {
+pub struct CardHistory {
     /// When the card was last known to be answered steadily.
     pub steady_ms: Option<u64>,
     /// When it was last answered at all, since its guest started on this node.
@@ -41,8 +41,8 @@ pub struct Talk {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct HeardStations(Arc<BTreeMap<u32, u64>>);
 
-impl Talks {
-    pub fn of(&self, card: &IfaceName) -> Talk {
+impl CardHistories {
+    pub fn of(&self, card: &IfaceName) -> CardHistory {
         self.0.get(card).copied().unwrap_or_default()
     }
 
@@ -50,10 +50,10 @@ impl Talks {
         self.0.is_empty()
     }
 
-    pub(super) fn recall_cut_off(&mut self, card: &IfaceName) {
-        let talk = self.0.entry(card.clone()).or_default();
-        let since_ms = *talk.unanswered_since_ms.get_or_insert(0);
-        talk.steady_ms.get_or_insert(since_ms);
+    pub(super) fn restore_cut_off(&mut self, card: &IfaceName) {
+        let history = self.0.entry(card.clone()).or_default();
+        let since_ms = *history.unanswered_since_ms.get_or_insert(0);
+        history.steady_ms.get_or_insert(since_ms);
     }
 
     pub(super) fn learn(&mut self, seen: &impl Facts, now_ms: u64) {
@@ -62,17 +62,17 @@ impl Talks {
         }
 
         for port in seen.known_guest_ports() {
-            let talk = self.0.entry(port.name.clone()).or_default();
+            let history = self.0.entry(port.name.clone()).or_default();
             let traffic = seen.guest_traffic();
             if let Some(card) = traffic.and_then(|all| all.cards.get(&port.name)) {
                 // The older half of the rounds is left to tell whether it was steady.
                 let quiet = card.quiet_rounds().filter(|quiet| *quiet < MAX_ROUNDS / 2);
                 let answered_ms = quiet.map(|quiet| now_ms.saturating_sub(quiet as u64 * ROUND_MS));
-                talk.learn(card.answers(), answered_ms, card.was_steady(), now_ms);
+                history.learn(card.answers(), answered_ms, card.was_steady(), now_ms);
             } else {
                 let answered_ms = port.answers.arrive().then_some(now_ms);
                 let is_steady = port.answers == Answers::Steady;
-                talk.learn(port.answers, answered_ms, is_steady, now_ms);
+                history.learn(port.answers, answered_ms, is_steady, now_ms);
             }
         }
 
@@ -84,15 +84,15 @@ impl Talks {
             .iter()
             .filter(|guest| guest.running != Some(false));
         let running = BTreeSet::from_iter(running.map(|guest| Some(guest.id)));
-        for (card, talk) in &mut self.0 {
+        for (card, history) in &mut self.0 {
             if !running.contains(&guest_of_interface(card.as_str())) {
-                (talk.answered_ms, talk.unanswered_since_ms) = (None, None);
+                (history.answered_ms, history.unanswered_since_ms) = (None, None);
             }
         }
     }
 }
 
-impl Talk {
+impl CardHistory {
     fn learn(&mut self, answers: Answers, answered_ms: Option<u64>, was_steady: bool, now_ms: u64) {
         if answered_ms.is_some() {
             self.answered_ms = answered_ms;
@@ -135,7 +135,9 @@ impl Cluster {
             let is_new = (2 * QUIET_ROUNDS..MAX_ROUNDS).contains(&card.rounds.len());
             let left_ms = now_ms.saturating_sub(card.rounds.len() as u64 * ROUND_MS + MOVE_MS);
             let mut others = self.nodes.values().filter(|other| other.name != *name);
-            if is_new && others.any(|it| it.past.talks.of(&port.name).steady_ms >= Some(left_ms)) {
+            if is_new
+                && others.any(|it| it.past.card_histories.of(&port.name).steady_ms >= Some(left_ms))
+            {
                 failed.insert(network);
             }
         }
