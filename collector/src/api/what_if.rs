@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use health::element::Element;
 use health::whatif::risks::{self, Depth};
-use health::whatif::{Failure, Hypothesis, WhatIf};
+use health::whatif::{Failure, FailureSet, WhatIf};
 use judge::forecast::Forecaster;
 use judge::scene::Scene;
 use proto::v1;
@@ -22,12 +22,12 @@ pub(crate) fn what_if(
     failures: Vec<Failure>,
     now: Now,
 ) -> Result<v1::WhatIfResponse, Status> {
-    let hypothesis = Hypothesis { failures };
+    let failure_set = FailureSet { failures };
     let scene = view.scene(now);
     let nodes = Vec::from_iter(scene.nodes());
 
     let outcome = build_simulation(&scene)?
-        .simulate(&hypothesis)
+        .simulate(&failure_set)
         .map_err(|error| Status::not_found(error.to_string()))?;
     Ok(Forecaster::new(&scene, &nodes)
         .forecast(outcome)

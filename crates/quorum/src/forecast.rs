@@ -27,8 +27,8 @@ const MAX_CLUSTERS: usize = 64;
 /// let healthy = Forecast::healthy(QuorumConfig::new(&conf)?);
 ///
 /// let one_down = healthy.step(&"down 3".parse()?)?;
-/// let outlooks = one_down.partitions();
-/// assert!(outlooks[0].certain && outlooks[0].partition.quorate);
+/// let forecasts = one_down.partitions();
+/// assert!(forecasts[0].certain && forecasts[0].partition.quorate);
 ///
 /// let two_down = one_down.step(&"down 2".parse()?)?;
 /// assert!(!two_down.partitions()[0].partition.quorate);
@@ -44,7 +44,7 @@ pub struct Forecast {
 
 /// The predicted quorum result for one partition, and whether it is certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outlook {
+pub struct PartitionForecast {
     pub partition: PartitionVerdict,
     /// True if enough message orders were tried, `quorate` is the same in all of them, and all
     /// nodes of the partition agree. If false, `partition.quorate` is false too. The other numbers
@@ -52,7 +52,7 @@ pub struct Outlook {
     pub certain: bool,
 }
 
-impl fmt::Display for Outlook {
+impl fmt::Display for PartitionForecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.partition.reason.fmt(f)?;
         if !self.partition.dissenting.is_empty() {
@@ -117,12 +117,12 @@ impl Forecast {
 
     /// Returns the predicted partitions, ordered by their lowest node. Their members are certain,
     /// but whether they are quorate may not be.
-    pub fn partitions(&self) -> Vec<Outlook> {
+    pub fn partitions(&self) -> Vec<PartitionForecast> {
         let others: Vec<Vec<PartitionVerdict>> =
             self.others.iter().map(Voters::partitions).collect();
 
         let likeliest = self.likeliest.partitions();
-        let mut outlooks = Vec::with_capacity(likeliest.len());
+        let mut forecasts = Vec::with_capacity(likeliest.len());
         for (index, mut partition) in likeliest.into_iter().enumerate() {
             let is_same_in_all = others.iter().all(|partitions| {
                 let other = partitions.get(index);
@@ -131,8 +131,8 @@ impl Forecast {
             let certain = !self.overflowed && partition.dissenting.is_empty() && is_same_in_all;
 
             partition.quorate &= certain;
-            outlooks.push(Outlook { partition, certain });
+            forecasts.push(PartitionForecast { partition, certain });
         }
-        outlooks
+        forecasts
     }
 }

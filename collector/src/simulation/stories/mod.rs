@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use health::element::Element;
-use health::whatif::{Failure, Hypothesis};
+use health::whatif::{Failure, FailureSet};
 use judge::check::{Action, Request};
 use judge::forecast::Forecaster;
 use quorate_tests::Browser;
@@ -283,14 +283,14 @@ impl Story {
             (keeper.view(), keeper.now())
         });
         let question = format!("what if {failure}");
-        let hypothesis = Hypothesis {
+        let failure_set = FailureSet {
             failures: vec![failure],
         };
 
         let scene = view.scene(now);
         let nodes = Vec::from_iter(scene.nodes());
         let answer = match scene.what_if() {
-            Ok(mut what_if) => match what_if.simulate(&hypothesis) {
+            Ok(mut what_if) => match what_if.simulate(&failure_set) {
                 Ok(outcome) => {
                     let outcome = Forecaster::new(&scene, &nodes).forecast(outcome).outcome;
                     format!("{:?}\n          {}", outcome.rank, outcome.sentence())

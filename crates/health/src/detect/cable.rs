@@ -18,7 +18,7 @@ use crate::element::Element;
 use crate::fault::{Fault, Kind, LinkFault, PortOutage};
 use crate::topology::{FarEnd, Graph, GraphNode, PathState, is_between_nodes};
 use crate::world::delay::Delay;
-use crate::world::membership::reforming_ms;
+use crate::world::membership::regrouping_ms;
 use crate::world::{Bond, World, linux_bond_of};
 
 /// The time that a port gets to negotiate after a boot, and in which a node that has lost power is
@@ -128,7 +128,7 @@ fn mark(
 fn delay(world: &World<'_>, port: &DownPort<'_>, has_other_end: bool) -> Delay {
     let slow = Delay::timer(SLOW_MS);
     if silent_peer(&world.graph, port.peer).is_some() {
-        return slow.after_timer(reforming_ms(&world.nodes));
+        return slow.after_timer(regrouping_ms(&world.nodes));
     }
 
     let lost = world.needs_lost_with(port.node.name(), &port.link.name);

@@ -7,7 +7,7 @@ use crate::cluster::witness;
 use crate::element::Element;
 use crate::fault::{Fault, Kind, QdeviceFault};
 use crate::world::World;
-use crate::world::membership::reforming_ms;
+use crate::world::membership::regrouping_ms;
 
 enum QdeviceFailure {
     NotRunning,
@@ -47,7 +47,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         votes_for_others,
         is_server_down: deserves_vote && !votes_for_others,
         server: device.and_then(|device| device.host.clone()),
-        reforming_ms: reforming_ms(&world.nodes),
+        regrouping_ms: regrouping_ms(&world.nodes),
     });
     faults.push(Fault::new(Element::Qdevice, kind).seen_by(&witnesses, Family::Corosync));
 }

@@ -20,7 +20,7 @@ pub struct QdeviceFault {
     pub is_server_down: bool,
     pub server: Option<String>,
     /// The time that corosync needs to drop a failed node.
-    pub reforming_ms: u64,
+    pub regrouping_ms: u64,
 }
 
 impl QdeviceFault {
@@ -30,7 +30,7 @@ impl QdeviceFault {
             false => Breaks,
         };
         // If the QDevice fails with its host, its loss is noticed before the node's.
-        let delay = Delay::SPREAD.after_timer(self.reforming_ms);
+        let delay = Delay::SPREAD.after_timer(self.regrouping_ms);
         Profile::new(QDEVICE_NOT_VOTING, Symptom, effect, delay)
     }
 }

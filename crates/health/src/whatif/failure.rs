@@ -51,11 +51,11 @@ impl fmt::Display for Failure {
 
 /// A set of failures that happen at once.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hypothesis {
+pub struct FailureSet {
     pub failures: Vec<Failure>,
 }
 
-impl Hypothesis {
+impl FailureSet {
     pub fn down(parts: impl IntoIterator<Item = Element>) -> Self {
         let failures = parts.into_iter().map(Failure::down).collect();
         Self { failures }

@@ -1,29 +1,29 @@
 //! Simulates failures: who loses a network or storage, who keeps quorum, and who is fenced.
 //!
-//! A [`Hypothesis`] is a set of failed parts ([`catalog`]). The graph of needs says which paths they
+//! A [`FailureSet`] names the failed parts ([`catalog`]). The graph of needs says which paths they
 //! take down ([`impact`]), the nodes split into groups ([`reach`]), and the quorum model decides for
-//! each group ([`ballot`]), starting from the current state. An empty hypothesis gives the current
+//! each group ([`vote_cache`]), starting from the current state. An empty set gives the current
 //! state. Parts that are down stay down, and an unknown input makes the results that depend on it
 //! unknown.
 //!
 //! The simulation assumes that switches stay connected to each other unless their link is named,
 //! and that all named parts fail at once.
 
-mod ballot;
 mod catalog;
 mod failure;
 mod impact;
 mod mask;
 mod outcome;
-mod play;
 mod present;
 mod rank;
 mod reach;
 pub mod risks;
 mod sentence;
+mod simulation;
 #[cfg(test)]
 pub(crate) mod tests;
 mod unplaced;
+mod vote_cache;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,10 +38,10 @@ use facts::name::NodeName;
 
 use crate::element::Element;
 use failure::kind_and_name;
-pub use failure::{Failure, FailureMode, Hypothesis};
+pub use failure::{Failure, FailureMode, FailureSet};
 pub use impact::LossGroup;
 pub use impact::NeedLoss;
-pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
+pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Regrouping};
 pub use present::NotKnown;
 pub use unplaced::UnplacedServers;
 
@@ -70,7 +70,7 @@ pub struct WhatIf {
     absent: BTreeSet<NodeName>,
     /// The ports that keep their link and pass nothing now.
     mute: Failures,
-    ballot: ballot::Ballot,
+    vote_cache: vote_cache::VoteCache,
     qdevice: Option<ServicePlace>,
     collector: Option<ServicePlace>,
 }
@@ -117,7 +117,7 @@ impl WhatIf {
             present,
             topology,
             mute: health.mute_ports().clone(),
-            ballot: ballot::Ballot::default(),
+            vote_cache: vote_cache::VoteCache::default(),
             qdevice: place(world, SharedService::Qdevice),
             collector: place(world, SharedService::Collector),
         })
@@ -142,22 +142,22 @@ impl WhatIf {
         ranked.map(|item| &item.part)
     }
 
-    /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
-    pub fn simulate(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
-        let failed = self.failed(hypothesis)?;
+    /// Simulates the failures of the set. Fails if it names a part that does not exist.
+    pub fn simulate(&mut self, failure_set: &FailureSet) -> Result<Outcome, UnknownName> {
+        let failed = self.failed(failure_set)?;
         Ok(Outcome {
             unplaced: self.unplaced_servers(&failed),
             ..self.outcome_of(&failed)
         })
     }
 
-    /// Looks up the parts that a hypothesis names, each once. Fails if one does not exist.
+    /// Looks up the parts that a set of failures names, each once. Fails if one does not exist.
     pub fn failed(
         &mut self,
-        hypothesis: &Hypothesis,
+        failure_set: &FailureSet,
     ) -> Result<Vec<(ItemId, FailureMode)>, UnknownName> {
         let mut failed = Vec::new();
-        for failure in &hypothesis.failures {
+        for failure in &failure_set.failures {
             let found = self.catalog.find(&failure.part);
             let id = found.ok_or_else(|| self.unknown_part_error(&failure.part))?;
             if !failed.contains(&(id, failure.mode)) {

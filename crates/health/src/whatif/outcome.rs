@@ -1,7 +1,7 @@
 //! The result of a failure simulation, with node names and complete sentences.
 
 use super::mask::NodeMask;
-use super::play::PlayResult;
+use super::simulation::SimulationResult;
 use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
 use crate::words::Loss;
 use crate::world::thresholds::SLOW_REFORMING_MS;
@@ -62,7 +62,7 @@ pub struct NetworkLoss {
 
 /// The time that corosync needs to regroup after a node fails without notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reforming {
+pub struct Regrouping {
     /// The sum of corosync's token and consensus timeouts. Nobody can write to `/etc/pve` during
     /// this time.
     pub ms: u64,
@@ -95,7 +95,7 @@ pub struct Outcome {
     pub fencing: Vec<Fencing>,
     /// The time that corosync needs to form a new membership. `None` if no membership changes, or
     /// if no node reports the timeouts.
-    pub reforming: Option<Reforming>,
+    pub regrouping: Option<Regrouping>,
     /// The explanation, in complete sentences.
     pub trace: Vec<String>,
     /// The missing information, each item with advice on how to provide it.
@@ -152,7 +152,7 @@ impl Outcome {
 
 impl WhatIf {
     /// Turns a simulation's raw result into an outcome with node names and sentences.
-    pub(super) fn outcome(&self, result: &PlayResult) -> Outcome {
+    pub(super) fn outcome(&self, result: &SimulationResult) -> Outcome {
         let mut failures = Vec::new();
         for &(id, mode) in &result.failed {
             let part = self.catalog.items.get(id).map(|item| item.part.clone());
@@ -174,7 +174,7 @@ impl WhatIf {
             never_checked: self.never_checked(Some(&self.failed_parts(result))),
             not_checked: self.not_checked(&self.failed_parts(result)),
             fencing: self.fencing(result),
-            reforming: self.reforming(result),
+            regrouping: self.regrouping(result),
             trace: Vec::new(),
             unknown: self.missing_information(result),
         };
@@ -182,7 +182,7 @@ impl WhatIf {
         outcome
     }
 
-    fn named_partitions(&self, result: &PlayResult) -> Vec<Partition> {
+    fn named_partitions(&self, result: &SimulationResult) -> Vec<Partition> {
         result
             .partitions
             .iter()
@@ -198,7 +198,7 @@ impl WhatIf {
     }
 
     /// Returns each corosync link with the nodes that lose it, or might.
-    pub(super) fn network_losses(&self, result: &PlayResult) -> Vec<NetworkLoss> {
+    pub(super) fn network_losses(&self, result: &SimulationResult) -> Vec<NetworkLoss> {
         let mut losses = Vec::new();
         for (index, reachability) in self.present.links.iter().enumerate() {
             let nodes = self.names(&self.nodes_losing_link(result, index, false));
@@ -217,7 +217,7 @@ impl WhatIf {
     /// Returns the surviving nodes that lose the link at `index`, or with `perhaps`, might lose it.
     pub(super) fn nodes_losing_link(
         &self,
-        result: &PlayResult,
+        result: &SimulationResult,
         index: usize,
         perhaps: bool,
     ) -> NodeMask {
@@ -240,10 +240,10 @@ impl WhatIf {
 
     /// Returns the nodes that their HA watchdog resets, or might, because they lose quorum or
     /// regroup too slowly.
-    pub(super) fn fencing(&self, result: &PlayResult) -> Vec<Fencing> {
+    pub(super) fn fencing(&self, result: &SimulationResult) -> Vec<Fencing> {
         let slow = self
-            .reforming(result)
-            .is_some_and(|reforming| reforming.is_dangerous);
+            .regrouping(result)
+            .is_some_and(|regrouping| regrouping.is_dangerous);
         let mut fencing = Vec::new();
         for partition in &result.partitions {
             let loses =
@@ -276,21 +276,21 @@ impl WhatIf {
     /// node. The watchdog expires a minute after the network failed, but corosync reports the
     /// failure only after it has regrouped.
     pub(super) fn fences_after_s(&self) -> u32 {
-        let reported_ms = self.present.reforming_ms.unwrap_or_default();
+        let reported_ms = self.present.regrouping_ms.unwrap_or_default();
         let left_s = WATCHDOG_MS.saturating_sub(reported_ms) / 1_000;
         u32::try_from(left_s).map_or(FENCES_AFTER_S, |left_s| left_s.min(FENCES_AFTER_S))
     }
 
     /// Returns the time that corosync needs to regroup. `None` unless a surviving membership loses
     /// a member.
-    pub(super) fn reforming(&self, result: &PlayResult) -> Option<Reforming> {
+    pub(super) fn regrouping(&self, result: &SimulationResult) -> Option<Regrouping> {
         let loses_members = result.partitions.iter().any(|partition| {
             let before = self.present.memberships.get(partition.membership);
             before.is_some_and(|before| before.members != partition.nodes)
         });
-        let ms = self.present.reforming_ms.filter(|_| loses_members)?;
+        let ms = self.present.regrouping_ms.filter(|_| loses_members)?;
 
-        Some(Reforming {
+        Some(Regrouping {
             ms,
             is_dangerous: ms > SLOW_REFORMING_MS,
             twice_outlasts_the_watchdog: ms.saturating_mul(2) > WATCHDOG_MS,

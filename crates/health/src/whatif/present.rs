@@ -124,7 +124,7 @@ pub(crate) struct Present {
     pub(crate) links: Vec<Reachability>,
     pub(crate) armed: Vec<Armed>,
     /// The time that corosync needs to regroup: the sum of the token and consensus timeouts.
-    pub(crate) reforming_ms: Option<u64>,
+    pub(crate) regrouping_ms: Option<u64>,
     /// The shortest token timeout that any node reports. When it expires, the membership regroups.
     pub(crate) token_ms: Option<u64>,
 }
@@ -152,7 +152,11 @@ impl Present {
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
                 .min(),
-            reforming_ms: world.nodes.iter().filter_map(FreshNode::reforming_ms).max(),
+            regrouping_ms: world
+                .nodes
+                .iter()
+                .filter_map(FreshNode::regrouping_ms)
+                .max(),
             config,
             ids,
             names,

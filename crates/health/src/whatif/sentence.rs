@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::failure::FailureMode;
 use super::mask::NodeMask;
 use super::outcome::Outcome;
-use super::play::{PlayResult, RawPartition, UnknownReason};
+use super::simulation::{RawPartition, SimulationResult, UnknownReason};
 use super::{Certainty, LossGroup, NeedLoss, WhatIf};
 use crate::element::Element;
 use crate::element::purpose::{self, Purpose};
@@ -44,7 +44,7 @@ struct WatchdogEffects {
 impl WhatIf {
     /// Describes each consequence in a clause: `all eight nodes lose corosync link 0`,
     /// `quorum is kept: 8 of 8 votes, 5 needed`.
-    pub(super) fn consequences(&self, result: &PlayResult) -> Vec<String> {
+    pub(super) fn consequences(&self, result: &SimulationResult) -> Vec<String> {
         let mut clauses = self.loss_clauses(result);
         clauses.extend(self.lost_peer_clauses(result));
         clauses.extend(self.quorum_clauses(result));
@@ -54,7 +54,7 @@ impl WhatIf {
     }
 
     /// Describes the worst consequence alone: `all eight nodes would lose quorum and reset`.
-    pub(super) fn worst_harm(&self, result: &PlayResult) -> String {
+    pub(super) fn worst_harm(&self, result: &SimulationResult) -> String {
         let WatchdogEffects {
             sure,
             doubtful,
@@ -137,7 +137,7 @@ impl WhatIf {
     }
 
     /// Describes the failures: `switch sw-a dies and node pve-01 fails`.
-    pub(super) fn premise(&self, result: &PlayResult) -> String {
+    pub(super) fn premise(&self, result: &SimulationResult) -> String {
         if result.failed.is_empty() {
             return "nothing fails".to_owned();
         }
@@ -153,7 +153,7 @@ impl WhatIf {
 
     /// Describes what nodes lose, with one clause for each set of nodes:
     /// `pve-03 loses corosync link 0 and storage nas (affects VM 103 "db")`.
-    fn loss_clauses(&self, result: &PlayResult) -> Vec<String> {
+    fn loss_clauses(&self, result: &SimulationResult) -> Vec<String> {
         let mut losses = self.lost_needs(result);
         for (index, state) in self.present.links.iter().enumerate() {
             for is_certain in [true, false] {
@@ -178,7 +178,7 @@ impl WhatIf {
     }
 
     /// Returns the lost storages and networks other than corosync's.
-    fn lost_needs(&self, result: &PlayResult) -> Vec<Loss> {
+    fn lost_needs(&self, result: &SimulationResult) -> Vec<Loss> {
         let groups = LossGroup::of(&result.affected.needs, |_| ());
 
         let mut losses = Vec::new();
@@ -243,7 +243,7 @@ impl WhatIf {
     }
 
     /// Describes the nodes that lose each other on a corosync link that both still have.
-    fn lost_peer_clauses(&self, result: &PlayResult) -> Vec<String> {
+    fn lost_peer_clauses(&self, result: &SimulationResult) -> Vec<String> {
         let mut clauses = Vec::new();
         for (index, state) in self.present.links.iter().enumerate() {
             let mut nodes = NodeMask::default();
@@ -269,7 +269,7 @@ impl WhatIf {
     }
 
     /// Describes whether quorum is kept, uncertain or lost, and which nodes are cut off.
-    fn quorum_clauses(&self, result: &PlayResult) -> Vec<String> {
+    fn quorum_clauses(&self, result: &SimulationResult) -> Vec<String> {
         if let Some(kept) = partition_with_quorum(result, Certainty::Yes) {
             let verb = if result.failed.is_empty() {
                 "is OK"
@@ -291,7 +291,7 @@ impl WhatIf {
     }
 
     /// Describes the partitions beside the quorate one. Those with the same fate share a clause.
-    fn minority_clauses(&self, result: &PlayResult) -> Vec<String> {
+    fn minority_clauses(&self, result: &SimulationResult) -> Vec<String> {
         let mut cut_off: Vec<(String, NodeMask, usize)> = Vec::new();
         let mut doubtful = NodeMask::default();
         for partition in &result.partitions {
@@ -327,7 +327,7 @@ impl WhatIf {
     }
 
     /// Sorts the nodes of the partitions that change by what their watchdogs do.
-    fn watchdog_effects(&self, result: &PlayResult) -> WatchdogEffects {
+    fn watchdog_effects(&self, result: &SimulationResult) -> WatchdogEffects {
         let mut effects = WatchdogEffects::default();
         for partition in &result.partitions {
             if !partition.is_changed || partition.had_quorum == Some(false) {
@@ -352,7 +352,7 @@ impl WhatIf {
 
     /// Describes the nodes that HA resets or might reset, and those that keep running without
     /// quorum.
-    fn fencing_clauses(&self, result: &PlayResult) -> Vec<String> {
+    fn fencing_clauses(&self, result: &SimulationResult) -> Vec<String> {
         let WatchdogEffects {
             sure,
             doubtful,
@@ -397,13 +397,13 @@ impl WhatIf {
             ));
         }
 
-        if let Some(reforming) = self.reforming(result)
-            && reforming.is_dangerous
+        if let Some(regrouping) = self.regrouping(result)
+            && regrouping.is_dangerous
             && !if_slow.is_empty()
         {
             clauses.push(format!(
                 "regrouping takes {}, so HA might reset {} although quorum is kept",
-                format_seconds(reforming.ms),
+                format_seconds(regrouping.ms),
                 self.name_nodes(&if_slow)
             ));
         }
@@ -449,7 +449,7 @@ impl WhatIf {
 
     /// Explains an outcome step by step, in complete sentences: paths, partitions, fencing and
     /// regrouping.
-    pub(super) fn explanation(&self, result: &PlayResult, outcome: &Outcome) -> Vec<String> {
+    pub(super) fn explanation(&self, result: &SimulationResult, outcome: &Outcome) -> Vec<String> {
         let mut trace = Vec::new();
         for (id, mode) in &result.failed {
             trace.extend(self.failed_part_sentence(*id, *mode));
@@ -484,12 +484,12 @@ impl WhatIf {
             trace.push(clause + ".");
         }
 
-        if let Some(reforming) = outcome.reforming {
+        if let Some(regrouping) = outcome.regrouping {
             let mut words = format!(
                 "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
-                format_seconds(reforming.ms)
+                format_seconds(regrouping.ms)
             );
-            if reforming.twice_outlasts_the_watchdog {
+            if regrouping.twice_outlasts_the_watchdog {
                 words.push_str(" Two losses in a row outlast the watchdog's 60 s.");
             }
             trace.push(words);
@@ -573,7 +573,7 @@ impl WhatIf {
     }
 
     /// Describes the missing information that makes the result uncertain, and how to provide it.
-    pub(super) fn missing_information(&self, result: &PlayResult) -> Vec<String> {
+    pub(super) fn missing_information(&self, result: &SimulationResult) -> Vec<String> {
         let is_quorum_unknown = partition_with_quorum(result, Certainty::Unknown).is_some();
         let has_unknown_link = result.affected.unknown.iter().any(|mask| !mask.is_empty());
         let is_in_doubt = |purpose: &Purpose| match purpose {
@@ -616,7 +616,7 @@ impl WhatIf {
         unknown
     }
 
-    pub(super) fn failed_parts(&self, result: &PlayResult) -> Vec<&Element> {
+    pub(super) fn failed_parts(&self, result: &SimulationResult) -> Vec<&Element> {
         let items = result
             .failed
             .iter()
@@ -798,7 +798,7 @@ impl WhatIf {
 }
 
 /// Returns the first partition for which this is the answer to whether it has quorum.
-fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&RawPartition> {
+fn partition_with_quorum(result: &SimulationResult, quorate: Certainty) -> Option<&RawPartition> {
     result
         .partitions
         .iter()
@@ -806,7 +806,7 @@ fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&Raw
 }
 
 /// Whether the quorum of any partition is unknown for this reason.
-fn has_doubt(result: &PlayResult, reason: UnknownReason) -> bool {
+fn has_doubt(result: &SimulationResult, reason: UnknownReason) -> bool {
     result
         .partitions
         .iter()
@@ -814,7 +814,7 @@ fn has_doubt(result: &PlayResult, reason: UnknownReason) -> bool {
 }
 
 /// Describes a result in which no partition has quorum.
-fn no_quorum_clause(result: &PlayResult) -> String {
+fn no_quorum_clause(result: &SimulationResult) -> String {
     let partitions = &result.partitions;
     let Some(largest) = partitions
         .iter()

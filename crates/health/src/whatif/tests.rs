@@ -20,17 +20,17 @@ pub(crate) fn what_if(fixture: &ClusterFixture, site: &Site) -> WhatIf {
 }
 
 fn simulate(fixture: &ClusterFixture, failures: impl IntoIterator<Item = Failure>) -> Outcome {
-    play_at(fixture, &Site::default(), failures)
+    simulate_at(fixture, &Site::default(), failures)
 }
 
-fn play_at(
+fn simulate_at(
     fixture: &ClusterFixture,
     site: &Site,
     failures: impl IntoIterator<Item = Failure>,
 ) -> Outcome {
     let failures = failures.into_iter().collect();
     what_if(fixture, site)
-        .simulate(&Hypothesis { failures })
+        .simulate(&FailureSet { failures })
         .unwrap()
 }
 
@@ -177,7 +177,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("left", &["pve-0[1-4]/eno[12]"]),
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
-    let outcome = play_at(&fixture, &site, [Failure::down(switch("left"))]);
+    let outcome = simulate_at(&fixture, &site, [Failure::down(switch("left"))]);
     expect!["If switch left dies, pve-01..04 lose corosync link 0, the management network and the collector; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
@@ -187,7 +187,7 @@ fn losing_a_switch_that_carries_both_links_costs_quorum() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let site = declared(&[("core", &["*/*"])]);
-    let outcome = play_at(&fixture, &site, [Failure::down(switch("core"))]);
+    let outcome = simulate_at(&fixture, &site, [Failure::down(switch("core"))]);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.networks.len(), 2);
 }
@@ -237,14 +237,14 @@ fn qdevice_fails_with_its_host() {
     with_qdevice(&mut fixture);
     let two = |one: &str, other: &str| [one, other].map(|name| Failure::down(node(name)));
     let inside = qdevice_on(ServicePlace::Node(name("pve-01")));
-    let outcome = play_at(&fixture, &inside, two("pve-01", "pve-02"));
+    let outcome = simulate_at(&fixture, &inside, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
     expect!["The qdevice runs on pve-01: its votes are lost too."]
         .assert_eq(outcome.trace.last().unwrap());
-    let outcome = play_at(&fixture, &inside, two("pve-03", "pve-04"));
+    let outcome = simulate_at(&fixture, &inside, two("pve-03", "pve-04"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     let external = qdevice_on(ServicePlace::External);
-    let outcome = play_at(&fixture, &external, two("pve-01", "pve-02"));
+    let outcome = simulate_at(&fixture, &external, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
@@ -376,7 +376,7 @@ fn slow_regrouping_may_fence_despite_quorum() {
         (outcome.rank, outcome.worst),
         (Rank::RedundancyLost, Rank::Fencing)
     );
-    assert!(outcome.reforming.unwrap().twice_outlasts_the_watchdog);
+    assert!(outcome.regrouping.unwrap().twice_outlasts_the_watchdog);
 }
 
 #[test]
@@ -458,7 +458,7 @@ fn unknown_part_is_rejected_with_suggestions() {
     let mut what_if = what_if(&fixture, &Site::default());
     let mut refused = |part: Element| {
         what_if
-            .simulate(&Hypothesis::down([part]))
+            .simulate(&FailureSet::down([part]))
             .unwrap_err()
             .to_string()
     };

@@ -127,7 +127,7 @@ pub(super) fn peers_that_miss<'a>(
 impl FreshNode<'_> {
     /// Returns the sum of corosync's running token and consensus timeouts. Corosync reports both,
     /// so its formulas and defaults are not copied here.
-    pub fn reforming_ms(&self) -> Option<u64> {
+    pub fn regrouping_ms(&self) -> Option<u64> {
         let token_ms = self.cmap()?.count("runtime.config.totem.token")?;
         let consensus_ms = self.cmap()?.count("runtime.config.totem.consensus")?;
         Some(token_ms.saturating_add(consensus_ms))
@@ -136,8 +136,8 @@ impl FreshNode<'_> {
 
 /// Returns the longest time that corosync needs to drop a failed node from the membership: the sum
 /// of the running token and consensus timeouts.
-pub fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
-    let times = witness::accounts(nodes, FreshNode::reforming_ms);
+pub fn regrouping_ms(nodes: &[FreshNode<'_>]) -> u64 {
+    let times = witness::accounts(nodes, FreshNode::regrouping_ms);
 
     // A longer time delays alerts, so it needs a second witness.
     let mut longest_ms = times.iter().map(|time| time.value).min().unwrap_or(0);

@@ -11,7 +11,7 @@ use facts::report::{Facts as _, Family};
 use facts::system::power::PowerState;
 
 use super::World;
-use super::membership::{agreed_membership, id_of, names, peers_that_miss, reforming_ms};
+use super::membership::{agreed_membership, id_of, names, peers_that_miss, regrouping_ms};
 use super::reset::{self, Reset, ResetCause};
 use crate::cluster::{ConnectionState, FreshNode, GoingDown, Node};
 use crate::world::knet;
@@ -160,7 +160,7 @@ impl World<'_> {
 
         // A peer's report shows that the node is alive only if it was read after corosync would have
         // dropped a dead node.
-        let missed_ms = reforming_ms(&self.nodes).max(REFORMS_MS) + MISSED_MS;
+        let missed_ms = regrouping_ms(&self.nodes).max(REFORMS_MS) + MISSED_MS;
         let heard_at_ms = node.seen.heard_at_ms;
         let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
         let mut peers = self.nodes.clone();

@@ -371,7 +371,7 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
 pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
     let (mut slowest_ms, mut is_known) = (None, true);
     for node in setup.nodes {
-        let time_ms = node.reforming_ms();
+        let time_ms = node.regrouping_ms();
         slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > SLOW_REFORMING_MS));
         is_known &= time_ms.is_some();
     }

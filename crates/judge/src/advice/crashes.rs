@@ -5,12 +5,12 @@ use facts::report::Facts as _;
 use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::State;
-use health::whatif::Hypothesis;
+use health::whatif::FailureSet;
 use health::world::ha::majority_view;
 
 use super::checks::{Outcome, Setup};
 use crate::forecast::placement::Cause;
-use crate::forecast::{Effect, Forecaster, GuestForecast, Hindrance, words};
+use crate::forecast::{Effect, Forecaster, GuestForecast, RecoveryObstacle, words};
 use crate::scene::Scene;
 
 /// Returns `None` while a node or vote is missing, because that would distort the simulation.
@@ -40,7 +40,7 @@ fn simulate_each_crash(setup: &Setup<'_>) -> Option<Outcome> {
 
     let (mut found, mut is_conclusive) = (Vec::new(), true);
     for node in nodes {
-        let crash = Hypothesis::down([Element::Node(node.name().clone())]);
+        let crash = FailureSet::down([Element::Node(node.name().clone())]);
         let Ok(outcome) = what_if.simulate(&crash) else {
             continue;
         };
@@ -74,7 +74,7 @@ fn simulate_each_crash(setup: &Setup<'_>) -> Option<Outcome> {
 /// missing reading, which the diagnosis reports.
 fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
     let Some(obstacle) = effect.obstacle() else {
-        return Some(*effect == Effect::StaysDown(Hindrance::NoQuorum));
+        return Some(*effect == Effect::StaysDown(RecoveryObstacle::NoQuorum));
     };
 
     match &obstacle.cause {

@@ -24,7 +24,7 @@ use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
 use health::topology::{Failures, Graph, PathState, PortFailure, Takeover, TakeoverKind};
-use health::whatif::{Certainty, Failure, Hypothesis, LossGroup, NeedLoss, Outcome, WhatIf};
+use health::whatif::{Certainty, Failure, FailureSet, LossGroup, NeedLoss, Outcome, WhatIf};
 
 pub(super) fn evaluate(
     case: &Case<'_>,
@@ -273,7 +273,7 @@ fn unknown_needs_reason(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
 
 /// Returns a reason for each port that would take over traffic that it is not known to carry well.
 fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) -> Vec<Reason> {
-    let Ok(failed) = what_if.failed(&Hypothesis::down(case.request.parts())) else {
+    let Ok(failed) = what_if.failed(&FailureSet::down(case.request.parts())) else {
         return Vec::new();
     };
     let graph = &what_if.topology().graph;
@@ -448,7 +448,7 @@ fn blackholing_switch_warning(case: &Case<'_>, what_if: &mut WhatIf) -> Option<R
         false => Failure::down(part),
     });
     let failures = failures.collect();
-    let outcome = what_if.simulate(&Hypothesis { failures }).ok()?;
+    let outcome = what_if.simulate(&FailureSet { failures }).ok()?;
     let is_kept = outcome
         .partitions
         .iter()

@@ -7,7 +7,7 @@ use crate::request::kind::ReasonKind;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::topology::SharedService;
-use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
+use health::whatif::{Certainty, FailureSet, Outcome, WhatIf};
 use health::world::qdevice;
 use health::world::service::claims;
 
@@ -29,7 +29,7 @@ pub(super) fn resolve_uncertain_quorum(
         .any(|node| qdevice::votes(node) == Some(0) && !case.is_out(node.name()))
     {
         let parts = case.request.parts().chain([Element::Qdevice]);
-        return match what_if.simulate(&Hypothesis::down(parts)) {
+        return match what_if.simulate(&FailureSet::down(parts)) {
             Ok(without) if without.is_quorum_kept() == Certainty::No => without,
             _ => outcome,
         };
@@ -38,7 +38,7 @@ pub(super) fn resolve_uncertain_quorum(
     if is_qnetd_location_unknown(case, what_if)
         && let Ok(hoped) = what_if
             .with_qdevice_outside()
-            .simulate(&Hypothesis::down(case.request.parts()))
+            .simulate(&FailureSet::down(case.request.parts()))
         && hoped.is_quorum_kept() == Certainty::Yes
     {
         let (kind, words) = (

@@ -15,7 +15,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::{Guest, Stake, State};
 use health::topology::{Need, PathState};
-use health::whatif::{Certainty, Hypothesis, WhatIf};
+use health::whatif::{Certainty, FailureSet, WhatIf};
 use health::world::membership::lacks_quorum;
 
 /// What an action makes of something that is at stake, the gravest first.
@@ -229,7 +229,7 @@ impl<'a> Reliance<'a> {
 fn thinned_needs(case: &Case<'_>) -> Option<BTreeMap<(NodeName, Purpose), PathState>> {
     let mut what_if = case.what_if().ok()?;
     let failed = what_if
-        .failed(&Hypothesis::down(case.request.parts()))
+        .failed(&FailureSet::down(case.request.parts()))
         .ok()?;
 
     let effects = case.health.world.graph.evaluate(&what_if.failures(&failed));
@@ -271,7 +271,7 @@ fn quorate_nodes_without(
     failed: &[&NodeName],
 ) -> Vec<NodeName> {
     let failed = failed.iter().map(|name| Element::Node((*name).clone()));
-    let Ok(outcome) = what_if.simulate(&Hypothesis::down(case.request.parts().chain(failed)))
+    let Ok(outcome) = what_if.simulate(&FailureSet::down(case.request.parts().chain(failed)))
     else {
         return Vec::new();
     };

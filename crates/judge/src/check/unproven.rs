@@ -81,8 +81,8 @@ fn unproven_warning(case: &Case<'_>, paths: &[&Unproven]) -> Option<Reason> {
 
     let need = Stake::Need(worst.node.clone(), worst.purpose.clone());
     let cause = case.cause(|found, stake| *stake == need && !found.is_plain_outage);
-    let caveat = case.finding(NETWORK_UNPROVEN, &Element::Cluster);
-    reason = case.unless_accepted(reason, caveat);
+    let finding = case.finding(NETWORK_UNPROVEN, &Element::Cluster);
+    reason = case.unless_accepted(reason, finding);
     reason.can_accept &= cause.is_none();
     Some(reason.caused_by(cause))
 }

@@ -22,7 +22,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::{Stake, State};
 use health::topology::PathState;
-use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
+use health::whatif::{Certainty, FailureSet, Outcome, Partition, WhatIf};
 use health::words::Step;
 use health::world::membership::{is_quorate, lacks_quorum};
 use health::world::votes::{self};
@@ -90,7 +90,7 @@ fn simulate_request(
             return None;
         }
     };
-    let outcome = match what_if.simulate(&Hypothesis::down(case.request.parts())) {
+    let outcome = match what_if.simulate(&FailureSet::down(case.request.parts())) {
         Ok(outcome) => outcome,
         Err(no_such) => {
             reasons.push(unknown_votes(case, OnVotes::Unpredictable(&no_such)));
@@ -365,9 +365,9 @@ fn one_more_failure_note(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason
     let mut lost = Vec::new();
     for &other in &others {
         let parts = case.request.parts().chain([Element::Node(other.clone())]);
-        let hypothesis = Hypothesis::down(parts);
+        let failure_set = FailureSet::down(parts);
         let is_kept = what_if
-            .simulate(&hypothesis)
+            .simulate(&failure_set)
             .is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes);
         if !is_kept {
             lost.push(other);
@@ -384,12 +384,12 @@ fn one_more_failure_note(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason
 
 /// Warns if corosync would take so long to form a new membership that HA's watchdogs could expire.
 fn slow_regrouping_warning(outcome: &Outcome) -> Option<Reason> {
-    let reforming = outcome
-        .reforming
-        .filter(|reforming| reforming.is_dangerous)?;
-    let words = OnVotes::SlowRegrouping(outcome, reforming.ms);
+    let regrouping = outcome
+        .regrouping
+        .filter(|regrouping| regrouping.is_dangerous)?;
+    let words = OnVotes::SlowRegrouping(outcome, regrouping.ms);
     Some(Reason::warning(
-        ReasonKind::Reforming,
+        ReasonKind::Regrouping,
         Element::Cluster,
         words,
     ))

@@ -57,8 +57,8 @@ pub enum Effect {
         on: Option<NodeName>,
         within_s: u32,
     },
-    StaysDown(Hindrance),
-    MightStayDown(Hindrance),
+    StaysDown(RecoveryObstacle),
+    MightStayDown(RecoveryObstacle),
     /// Its node might be fenced.
     MightStop,
     /// It runs on, without a network or a storage.
@@ -69,7 +69,7 @@ pub enum Effect {
 
 /// The reason why HA does not bring a guest back.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Hindrance {
+pub enum RecoveryObstacle {
     Unmanaged,
     /// HA is disarmed, or has frozen the service or given up on it.
     Suspended,
@@ -88,8 +88,8 @@ pub enum Hindrance {
 impl Effect {
     pub fn obstacle(&self) -> Option<&Obstacle> {
         match self {
-            Self::StaysDown(Hindrance::Obstacle(obstacle))
-            | Self::MightStayDown(Hindrance::Obstacle(obstacle)) => Some(obstacle),
+            Self::StaysDown(RecoveryObstacle::Obstacle(obstacle))
+            | Self::MightStayDown(RecoveryObstacle::Obstacle(obstacle)) => Some(obstacle),
             _ => None,
         }
     }
@@ -232,11 +232,11 @@ impl<'a> Forecaster<'a> {
         let outcomes = placement.crash(&crash.nodes, crash.lost.clone(), |name| {
             !crash.survivors.contains(name)
         });
-        let ha_hindrance = self.general_recovery_hindrance(crash);
+        let general_obstacle = self.general_recovery_obstacle(crash);
 
         let mut forecasts = Vec::new();
         for outcome in outcomes {
-            let effect = self.crash_effect_on_guest(&outcome, crash, ha_hindrance.as_ref());
+            let effect = self.crash_effect_on_guest(&outcome, crash, general_obstacle.as_ref());
             let can_start = !matches!(effect, Effect::StaysDown(_));
             forecasts.push(GuestForecast {
                 replica_age_ms: self.replica_age_ms(&outcome).filter(|_| can_start),
@@ -248,44 +248,44 @@ impl<'a> Forecaster<'a> {
     }
 
     /// Predicts whether HA restarts a guest of a crashed node, and otherwise why not.
-    /// `ha_hindrance` is a reason not to rely on any recovery.
+    /// `general_obstacle` is a reason not to rely on any recovery.
     fn crash_effect_on_guest(
         &self,
         outcome: &GuestOutcome,
         crash: &Crash<'_>,
-        ha_hindrance: Option<&Hindrance>,
+        general_obstacle: Option<&RecoveryObstacle>,
     ) -> Effect {
         if !outcome.has_ha && !self.is_ha_read() {
-            return Effect::MightStayDown(Hindrance::HaUnknown);
+            return Effect::MightStayDown(RecoveryObstacle::HaUnknown);
         }
         if !outcome.has_ha {
-            return Effect::StaysDown(Hindrance::Unmanaged);
+            return Effect::StaysDown(RecoveryObstacle::Unmanaged);
         }
         if crash.quorum == Certainty::No {
-            return Effect::StaysDown(Hindrance::NoQuorum);
+            return Effect::StaysDown(RecoveryObstacle::NoQuorum);
         }
 
-        let obstacle = outcome.obstacle.clone().map(Hindrance::Obstacle);
+        let obstacle = outcome.obstacle.clone().map(RecoveryObstacle::Obstacle);
         if !matches!(outcome.fate, Fate::Moves(_)) {
-            return Effect::StaysDown(obstacle.unwrap_or(Hindrance::Suspended));
+            return Effect::StaysDown(obstacle.unwrap_or(RecoveryObstacle::Suspended));
         }
 
         // The master looks for a node at once, so a service that stays in this state has found none
         // (`next_state_recovery` in PVE/HA/Manager.pm).
         let service = self.ha().and_then(|ha| ha.service(&outcome.id));
         if service.is_some_and(|service| service.state == Some(ServiceState::Recovery)) {
-            return Effect::StaysDown(Hindrance::NoNodeFound);
+            return Effect::StaysDown(RecoveryObstacle::NoNodeFound);
         }
 
-        if let Some(hindrance) = obstacle.or_else(|| ha_hindrance.cloned()) {
-            return Effect::MightStayDown(hindrance);
+        if let Some(obstacle) = obstacle.or_else(|| general_obstacle.cloned()) {
+            return Effect::MightStayDown(obstacle);
         }
         if outcome
             .candidates
             .iter()
             .any(|node| crash.at_risk.contains(node))
         {
-            return Effect::MightStayDown(Hindrance::SurvivorsAtRisk);
+            return Effect::MightStayDown(RecoveryObstacle::SurvivorsAtRisk);
         }
 
         let master = self.ha().and_then(Ha::master);
@@ -298,17 +298,17 @@ impl<'a> Forecaster<'a> {
 
     /// Returns a reason why HA might recover no guest at all: quorum is uncertain, or HA is unread
     /// or stalled.
-    fn general_recovery_hindrance(&self, crash: &Crash<'_>) -> Option<Hindrance> {
+    fn general_recovery_obstacle(&self, crash: &Crash<'_>) -> Option<RecoveryObstacle> {
         let ha = self.ha()?;
         if crash.quorum != Certainty::Yes {
-            return Some(Hindrance::NoQuorum);
+            return Some(RecoveryObstacle::NoQuorum);
         }
         if !self.is_ha_read() || !unknown_settings(ha, &crash.nodes).is_empty() {
-            return Some(Hindrance::HaUnknown);
+            return Some(RecoveryObstacle::HaUnknown);
         }
 
         self.is_ha_stalled(ha, &crash.survivors)
-            .then_some(Hindrance::HaStalled)
+            .then_some(RecoveryObstacle::HaStalled)
     }
 
     /// Whether the master or the LRM of a surviving node has stopped.

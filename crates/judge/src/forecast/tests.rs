@@ -6,7 +6,7 @@ use facts::proxmox::ha::{Disarm, FencingState, ServiceState};
 use facts::report::read_error::ReadError;
 use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
-use health::whatif::Hypothesis;
+use health::whatif::FailureSet;
 use health::whatif::risks::{self, Depth};
 use jiff::Timestamp;
 
@@ -20,7 +20,7 @@ use crate::testing::{ClusterFixture, iface, name, value};
 fn forecast(fixture: &ClusterFixture, part: Element) -> Forecast {
     let scene = fixture.scene();
     let nodes = Vec::from_iter(scene.nodes());
-    let outcome = scene.what_if().unwrap().simulate(&Hypothesis::down([part]));
+    let outcome = scene.what_if().unwrap().simulate(&FailureSet::down([part]));
     Forecaster::new(&scene, &nodes).forecast(outcome.unwrap())
 }
 
@@ -82,7 +82,7 @@ fn failed_recovery_overrules_the_simulation() {
     edit_service(&mut fixture, "vm:103", &ServiceState::Recovery);
     assert_eq!(
         crash(&fixture, "pve-03").guests[0].effect,
-        Effect::StaysDown(Hindrance::NoNodeFound)
+        Effect::StaysDown(RecoveryObstacle::NoNodeFound)
     );
 }
 
@@ -189,16 +189,16 @@ fn recovery_needs_a_working_and_understood_ha() {
             ha.manager.as_mut().unwrap().disarm = Some(disarm.clone())
         })
     });
-    assert_eq!(disarmed, Effect::StaysDown(Hindrance::Suspended));
+    assert_eq!(disarmed, Effect::StaysDown(RecoveryObstacle::Suspended));
 
     let stalled = effect(|fixture| {
         edit_ha(fixture, |ha| {
             ha.lrm.get_mut(&name("pve-02")).unwrap().is_old = Some(true)
         })
     });
-    assert_eq!(stalled, Effect::MightStayDown(Hindrance::HaStalled));
+    assert_eq!(stalled, Effect::MightStayDown(RecoveryObstacle::HaStalled));
 
-    let unknown = Effect::MightStayDown(Hindrance::HaUnknown);
+    let unknown = Effect::MightStayDown(RecoveryObstacle::HaUnknown);
     assert_eq!(
         effect(|fixture| rules(fixture, "zone: a\n\tresources vm:103\n")),
         unknown

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Effect, GuestForecast, Hindrance};
+use super::{Effect, GuestForecast, RecoveryObstacle};
 use crate::finding::merge;
 use facts::name::enumerated;
 use health::state::Guest;
@@ -12,7 +12,7 @@ use health::words::format_duration;
 const MAX_CLAUSES: usize = 4;
 const MINUTE_MS: i64 = 60_000;
 
-impl fmt::Display for Hindrance {
+impl fmt::Display for RecoveryObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unmanaged => "not managed by HA",

@@ -17,7 +17,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::proof::Proof;
 use health::topology::PortId;
-use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
+use health::whatif::{Certainty, FailureSet, Outcome, WhatIf};
 use health::world::port::Signal;
 
 /// The time that spanning tree on a switch can take to forward on a new link.
@@ -119,9 +119,9 @@ fn has_settled_link(node: &FreshNode<'_>, port: &IfaceName) -> bool {
 
 /// Whether a switch can shut the port down without costing quorum, a storage or a vital network.
 fn can_spare(what_if: &mut WhatIf, (node, port): &PortId) -> bool {
-    let before = what_if.simulate(&Hypothesis::default());
+    let before = what_if.simulate(&FailureSet::default());
     let port = Element::Iface(node.clone(), port.clone());
-    let (Ok(before), Ok(after)) = (before, what_if.simulate(&Hypothesis::down([port]))) else {
+    let (Ok(before), Ok(after)) = (before, what_if.simulate(&FailureSet::down([port]))) else {
         return false;
     };
 

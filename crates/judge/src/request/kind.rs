@@ -87,7 +87,7 @@ kinds! {
     Votes = "votes" => Quorum as Line,
     NoMargin = "no-margin" => Quorum,
     OneMore = "one-more" => Quorum as Line,
-    Reforming = "reforming" => Quorum,
+    Regrouping = "reforming" => Quorum,
     PathsGone = "paths-gone" => Quorum as Line,
     MayBeMute = "may-be-mute" => Quorum,
     /// Nodes that stay, or their guests, would lose a network or a storage.

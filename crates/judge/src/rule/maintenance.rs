@@ -19,7 +19,7 @@ const BROKEN_FOR_MS: i64 = 600_000;
 const BOOTS_WITHIN_MS: i64 = 900_000;
 const RUN_AGAIN: &str = "Unless it is running, start `quorate rollout run` again: it continues.";
 
-enum Irregularity<'a> {
+enum MaintenanceFault<'a> {
     Overdue,
     /// The same in a rollout, whose run may have been killed.
     RolloutOverdue,
@@ -55,7 +55,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         && maintenance.state == MaintenanceState::Broken
         && scene.now.unix_ms.saturating_sub(maintenance.since_unix_ms) < BROKEN_FOR_MS
     {
-        found.push(finding(scene, maintenance, Irregularity::Broken));
+        found.push(finding(scene, maintenance, MaintenanceFault::Broken));
     }
     found
 }
@@ -76,12 +76,12 @@ fn late_work(scene: &Scene<'_>, all: &Maintenances, maintenance: &Maintenance) -
         return None;
     }
 
-    let irregularity = match (has_stopped, is_of_rollout) {
-        (true, _) => Irregularity::RolloutStopped,
-        (false, true) => Irregularity::RolloutOverdue,
-        (false, false) => Irregularity::Overdue,
+    let fault = match (has_stopped, is_of_rollout) {
+        (true, _) => MaintenanceFault::RolloutStopped,
+        (false, true) => MaintenanceFault::RolloutOverdue,
+        (false, false) => MaintenanceFault::Overdue,
     };
-    let mut found = finding(scene, maintenance, irregularity);
+    let mut found = finding(scene, maintenance, fault);
 
     // A node that went down late still gets the time for its boot (story `shutdown-hangs`).
     let allowed_ms = BOOTS_WITHIN_MS.min(i64::from(maintenance.grant.planned_s) * 1_000);
@@ -123,13 +123,13 @@ fn absent_node<'a>(
     None
 }
 
-fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregularity<'a>> {
+fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<MaintenanceFault<'a>> {
     let mut faults = Vec::new();
     if maintenance.state == MaintenanceState::Withdrawn {
-        faults.push(Irregularity::Withdrawn);
+        faults.push(MaintenanceFault::Withdrawn);
     }
     if let Some(verdict) = &maintenance.grant.overrode {
-        faults.push(Irregularity::Forced(&verdict.sentence));
+        faults.push(MaintenanceFault::Forced(&verdict.sentence));
     }
 
     let revoked = scene
@@ -137,7 +137,7 @@ fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregul
         .identities
         .revoked_since(&maintenance.grant.nodes, maintenance.began_unix_ms);
     if !revoked.is_empty() {
-        faults.push(Irregularity::Revoked(revoked));
+        faults.push(MaintenanceFault::Revoked(revoked));
     }
     faults
 }
@@ -145,11 +145,11 @@ fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregul
 /// Returns the rule, the headline, a detail and the step.
 fn words<'a>(
     maintenance: &'a Maintenance,
-    fault: Irregularity<'a>,
+    fault: MaintenanceFault<'a>,
 ) -> (RuleId, String, &'a str, String) {
     let names = maintenance.names();
     match fault {
-        Irregularity::Overdue => (
+        MaintenanceFault::Overdue => (
             MAINTENANCE_OVERDUE,
             format!("the maintenance of {names} takes longer than planned"),
             "it blocks other maintenance",
@@ -158,19 +158,19 @@ fn words<'a>(
                 maintenance.break_command()
             ),
         ),
-        Irregularity::RolloutOverdue => (
+        MaintenanceFault::RolloutOverdue => (
             MAINTENANCE_OVERDUE,
             format!("the maintenance of {names} takes longer than planned"),
             "it blocks other maintenance",
             RUN_AGAIN.to_owned(),
         ),
-        Irregularity::RolloutStopped => (
+        MaintenanceFault::RolloutStopped => (
             MAINTENANCE_OVERDUE,
             format!("the rollout stopped, and left {names} in maintenance"),
             "it blocks other maintenance",
             RUN_AGAIN.to_owned(),
         ),
-        Irregularity::Withdrawn => (
+        MaintenanceFault::Withdrawn => (
             MAINTENANCE_WITHDRAWN,
             format!("it is no longer safe to take {names} down"),
             maintenance.withdrawn_because.as_str(),
@@ -179,7 +179,7 @@ fn words<'a>(
                 maintenance.end_command()
             ),
         ),
-        Irregularity::Forced(verdict) => (
+        MaintenanceFault::Forced(verdict) => (
             MAINTENANCE_OVERRIDDEN,
             format!("maintenance of {names} was forced against the verdict"),
             verdict,
@@ -188,13 +188,13 @@ fn words<'a>(
                 maintenance.end_command().words("--not-rebooted")
             ),
         ),
-        Irregularity::Revoked(nodes) => (
+        MaintenanceFault::Revoked(nodes) => (
             MAINTENANCE_NODE_REVOKED,
             format!("{} was revoked during its maintenance", enumerated(nodes)),
             "other maintenance stays blocked",
             maintenance.break_advice(),
         ),
-        Irregularity::Broken => (
+        MaintenanceFault::Broken => (
             MAINTENANCE_BROKEN,
             format!("the maintenance of {names} was ended by force"),
             "",
@@ -205,7 +205,7 @@ fn words<'a>(
     }
 }
 
-fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>) -> Finding {
+fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: MaintenanceFault<'_>) -> Finding {
     let (rule, headline, detail, fix) = words(maintenance, fault);
     let mut found = Finding::new(
         Severity::Warning,

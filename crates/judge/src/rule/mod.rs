@@ -3,11 +3,11 @@
 //! A detector reads only fresh facts, and finds nothing when they are unknown. So a missing finding does
 //! not prove that a fault is over: `alerts::problem` decides that.
 
-mod caveats;
 mod maintenance;
 pub mod names;
 mod presence;
 mod probes;
+mod work_obstacles;
 
 use std::collections::BTreeMap;
 
@@ -20,9 +20,9 @@ use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
 use health::fault::{Fault, Kind};
 
-pub(crate) use caveats::{BACKUP_DAYS, guests_without_backup};
 pub use health::rule::{HelpPage, InMaintenance, Rule, RuleId, Urgency};
 pub use probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
+pub(crate) use work_obstacles::{BACKUP_DAYS, guests_without_backup};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
 pub const MAX_FINDINGS: usize = 128;
@@ -129,7 +129,7 @@ fn evaluate(scene: &Scene<'_>, guard: &mut PanicGuard) -> Vec<Finding> {
         }
     }
 
-    found.extend(guard.run("caveats", || caveats::evaluate(scene)));
+    found.extend(guard.run("obstacles to work", || work_obstacles::evaluate(scene)));
     guard.run("forecasts", || presence::add_forecasts(scene, &mut found));
     found
 }

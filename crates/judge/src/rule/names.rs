@@ -1,4 +1,4 @@
-//! The rules of all problems. Those here have no detector: records of maintenance, caveats and late events.
+//! The rules of all problems. Those here have no detector: records of maintenance, obstacles to work and late events.
 
 // Callers find every rule here, whether a detector or this crate defines it.
 pub use health::fault::*;

@@ -13,7 +13,7 @@ use super::names::NODE_LEFT;
 use crate::finding::Finding;
 use crate::forecast::placement::Cause;
 use crate::forecast::words::clauses;
-use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, Hindrance};
+use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, RecoveryObstacle};
 use crate::scene::Scene;
 
 /// Returns the headline of an ordinary shutdown that no maintenance covers. If the maintenances cannot be read,
@@ -97,7 +97,7 @@ fn forecast_guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<GuestF
         at_risk: BTreeSet::new(),
     };
     let mut guests = Forecaster::with_witness(scene, &nodes, Some(&witness)).after(&crash);
-    guests.retain(|guest| guest.effect != Effect::StaysDown(Hindrance::Unmanaged));
+    guests.retain(|guest| guest.effect != Effect::StaysDown(RecoveryObstacle::Unmanaged));
     for guest in &mut guests {
         // The replica has aged since the crash, but no more data is lost.
         guest.replica_age_ms = None;

@@ -10,7 +10,7 @@ use health::world::membership::names;
 
 use crate::scene::Scene;
 use health::element::Element;
-use health::whatif::Hypothesis;
+use health::whatif::FailureSet;
 use health::world::unknown_name::UnknownName;
 
 /// Checks that the named node, switch or corosync network exists. Other kinds of `Element` are not checked.
@@ -72,7 +72,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
 /// and the verdict says what is missing.
 fn check_known_to_simulator(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     match scene.what_if() {
-        Ok(mut what_if) => what_if.failed(&Hypothesis::down([part.clone()])).map(drop),
+        Ok(mut what_if) => what_if.failed(&FailureSet::down([part.clone()])).map(drop),
         Err(_) => Ok(()),
     }
 }

@@ -4,7 +4,7 @@ use facts::name::NodeName;
 use facts::proxmox::ha::Armed;
 use health::whatif::risks::FailureMargin;
 use health::whatif::{
-    Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming,
+    Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Regrouping,
 };
 use proto::v1;
 
@@ -26,7 +26,7 @@ impl FromModel<Outcome> for v1::WhatIfResponse {
             down_nodes: node_names(&outcome.gone),
             link_losses: outcome.networks.iter().map(link_loss_to_wire).collect(),
             fencing: outcome.fencing.iter().map(fencing_to_wire).collect(),
-            regrouping: outcome.reforming.map(regrouping_to_wire),
+            regrouping: outcome.regrouping.map(regrouping_to_wire),
             explanation: outcome.trace,
             unknowns: outcome
                 .unknown
@@ -114,11 +114,11 @@ fn fencing_to_wire(fencing: &Fencing) -> v1::Fencing {
     }
 }
 
-fn regrouping_to_wire(reforming: Reforming) -> v1::Regrouping {
+fn regrouping_to_wire(regrouping: Regrouping) -> v1::Regrouping {
     v1::Regrouping {
-        duration_ms: reforming.ms,
-        is_dangerous: reforming.is_dangerous,
-        twice_outlasts_watchdog: reforming.twice_outlasts_the_watchdog,
+        duration_ms: regrouping.ms,
+        is_dangerous: regrouping.is_dangerous,
+        twice_outlasts_watchdog: regrouping.twice_outlasts_the_watchdog,
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use facts::name::NodeName;
 use health::element::Element;
-use health::whatif::Hypothesis;
+use health::whatif::FailureSet;
 use health::whatif::risks::{self, Depth};
 use judge::check::Basis;
 use judge::finding::{Finding, Severity};
@@ -52,7 +52,7 @@ fn captured(state: &'static str) -> Sample {
     let mut forecaster = Forecaster::new(&scene, &nodes);
     sample.risks.risks = views::convert::risks(&forecaster.ranked(risks));
     let first = cluster.nodes.keys().next().unwrap().clone();
-    let outcome = what_if.simulate(&Hypothesis::down([Element::Node(first)]));
+    let outcome = what_if.simulate(&FailureSet::down([Element::Node(first)]));
     sample.played = forecaster.forecast(outcome.unwrap()).into_message();
     sample
 }

@@ -1,7 +1,7 @@
 //! The node table as map and simulator, on simulated sites.
 
 use expect_test::expect;
-use health::whatif::Hypothesis;
+use health::whatif::FailureSet;
 use health::whatif::risks::{self, Depth};
 use judge::forecast::Forecaster;
 use judge::testing::ClusterFixture;
@@ -27,7 +27,7 @@ fn marks(site: &str, down: &[&str]) -> String {
         .iter()
         .map(|part| views::convert::parse_failure(part).unwrap())
         .collect();
-    let outcome = scene.what_if().unwrap().simulate(&Hypothesis { failures });
+    let outcome = scene.what_if().unwrap().simulate(&FailureSet { failures });
     let outcome = Forecaster::new(&scene, &nodes)
         .forecast(outcome.unwrap())
         .into_message();

@@ -26,7 +26,7 @@ use crate::topology::tested::End;
 use crate::world::World;
 use crate::world::delay::Delay;
 use crate::world::knet::{NodePair, configured_links};
-use crate::world::membership::reforming_ms;
+use crate::world::membership::regrouping_ms;
 use crate::world::place::{Blame, FaultyPart, Place};
 use crate::world::port;
 use crate::world::thresholds::FLAP_WINDOW_MS;
@@ -454,7 +454,7 @@ impl<'s> Survey<'s, '_> {
             // A node without any link is about to leave the membership, which is the news. Its
             // links then open as an effect of that (scenario `node-loses-power`).
             KnetTrouble::Down { .. } if is_cut_off => {
-                Delay::PINGS_NOTICE.after_timer(reforming_ms(&world.nodes))
+                Delay::PINGS_NOTICE.after_timer(regrouping_ms(&world.nodes))
             }
             KnetTrouble::Down { .. } => Delay::PINGS_NOTICE,
             // The two ends of a link notice a change at different times, so each link that fails or

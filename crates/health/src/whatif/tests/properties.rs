@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use super::*;
-use crate::whatif::play::UnknownReason;
+use crate::whatif::simulation::UnknownReason;
 
 /// The number of random clusters: many with `QUORATE_LONG`, and otherwise a few.
 fn rounds() -> u64 {
@@ -96,7 +96,7 @@ fn simulating_no_failure_matches_what_corosync_reports() {
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
-        let outcome = what_if.simulate(&Hypothesis::default()).unwrap();
+        let outcome = what_if.simulate(&FailureSet::default()).unwrap();
         assert_eq!(
             (outcome.rank, outcome.worst),
             (Rank::Nothing, Rank::Nothing)
@@ -126,8 +126,8 @@ fn missing_reading_never_improves_the_outcome() {
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
-        let asked: Vec<Hypothesis> = (0..20)
-            .map(|_| Hypothesis::down(some_parts(&what_if, &mut rng)))
+        let asked: Vec<FailureSet> = (0..20)
+            .map(|_| FailureSet::down(some_parts(&what_if, &mut rng)))
             .collect();
         let before: Vec<Outcome> = asked
             .iter()
@@ -137,13 +137,13 @@ fn missing_reading_never_improves_the_outcome() {
         let Some(mut less) = ask(&fixture, &Site::default()) else {
             continue;
         };
-        for (hypothesis, before) in asked.iter().zip(before) {
+        for (failure_set, before) in asked.iter().zip(before) {
             // Skip failures of parts that are no longer known without the removed reading.
-            if let Ok(after) = less.simulate(hypothesis) {
+            if let Ok(after) = less.simulate(failure_set) {
                 assert!(
                     after.is_quorum_kept() != Certainty::Yes
                         || before.is_quorum_kept() == Certainty::Yes,
-                    "{hypothesis:?}\nbefore {before:#?}\nafter {after:#?}"
+                    "{failure_set:?}\nbefore {before:#?}\nafter {after:#?}"
                 );
             }
         }
@@ -160,11 +160,11 @@ fn more_failures_never_improve_the_outcome() {
         };
         for _ in 0..20 {
             let mut parts = some_parts(&what_if, &mut rng);
-            let failed = what_if.failed(&Hypothesis::down(parts.clone())).unwrap();
+            let failed = what_if.failed(&FailureSet::down(parts.clone())).unwrap();
             let result = what_if.simulate_failures(&failed);
             let before = what_if.outcome(&result);
             parts.extend(some_parts(&what_if, &mut rng));
-            let after = what_if.simulate(&Hypothesis::down(parts.clone())).unwrap();
+            let after = what_if.simulate(&FailureSet::down(parts.clone())).unwrap();
             if before.is_quorum_kept() == Certainty::No {
                 assert_eq!(
                     after.is_quorum_kept(),
@@ -208,8 +208,8 @@ fn renaming_nodes_keeps_the_outcome() {
                 Element::Iface(node, iface) => Element::Iface(rename(&node), iface),
                 other => other,
             });
-            let theirs = renamed.simulate(&Hypothesis::down(theirs)).unwrap();
-            let ours = what_if.simulate(&Hypothesis::down(parts)).unwrap();
+            let theirs = renamed.simulate(&FailureSet::down(theirs)).unwrap();
+            let ours = what_if.simulate(&FailureSet::down(parts)).unwrap();
             assert_eq!((ours.rank, ours.worst), (theirs.rank, theirs.worst));
             let partition = |partition: &Partition| {
                 (

@@ -137,15 +137,15 @@ enum Departure {
     Crash,
 }
 
-/// HA's treatment of one service on a node that goes down.
-enum Treatment {
+/// What HA does with one service on a node that goes down.
+enum HaAction {
     Stays(Fate),
     Leaves(Transfer),
     /// It is assigned to another node, but not started.
     LeavesStopped,
 }
 
-impl Treatment {
+impl HaAction {
     /// Decides what HA does with one service when its node goes down (`manage` and the
     /// `next_state_*` functions in Manager.pm). `None` for a service that does not run and stays,
     /// or that HA is moving already.
@@ -309,16 +309,16 @@ impl<'a> Placement<'a> {
                 continue;
             }
 
-            let (transfer, is_stopped) =
-                match Treatment::of(ha, id, service, from.name(), departure) {
-                    Some(Treatment::Leaves(transfer)) => (transfer, false),
-                    Some(Treatment::LeavesStopped) => (Transfer::Recovery, true),
-                    Some(Treatment::Stays(fate)) => {
-                        staying.push(GuestOutcome::new(id, from, guest, fate));
-                        continue;
-                    }
-                    None => continue,
-                };
+            let (transfer, is_stopped) = match HaAction::of(ha, id, service, from.name(), departure)
+            {
+                Some(HaAction::Leaves(transfer)) => (transfer, false),
+                Some(HaAction::LeavesStopped) => (Transfer::Recovery, true),
+                Some(HaAction::Stays(fate)) => {
+                    staying.push(GuestOutcome::new(id, from, guest, fate));
+                    continue;
+                }
+                None => continue,
+            };
             leaving.push(Leaving {
                 id,
                 service,

@@ -7,10 +7,10 @@ use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::shell;
 
-use super::ailment::Ailment;
 use super::cause::{self, Kind, Onset};
 use super::changes::{self, RECENT_DAYS};
 use super::clock::{DAY, MINUTE, Ms, SECOND, timestamp};
+use super::logged_fault::LoggedFault;
 use super::outage::{Case, Fate, LEAD, Outage, PAUSE, was_running};
 use super::report::{Account, Line, sections};
 use super::timeline::{BOOTING, LEAVING, What};
@@ -82,9 +82,9 @@ impl Writer<'_> {
         let mut shown = Vec::new();
         for moment in analysis.timeline.all() {
             let (is_own, lead) = match moment.what {
-                What::LinkUp(_) | What::Ailment(Ailment::TokenLost) => continue,
+                What::LinkUp(_) | What::LoggedFault(LoggedFault::TokenLost) => continue,
                 What::Booted | What::Joined | What::QuorumGained => (true, 0),
-                What::Ailment(_) => (moment.at <= end && affected.contains(&moment.node), LEAD),
+                What::LoggedFault(_) => (moment.at <= end && affected.contains(&moment.node), LEAD),
                 _ => (moment.at <= end, 2 * MINUTE),
             };
             if is_own
@@ -259,7 +259,7 @@ impl Writer<'_> {
             (Some((node, reason)), ..) => {
                 why.push(Line::new(format!("{node} kernel: {reason}")).quoted());
             }
-            (_, Some(Kind::Ailment(_)), Some((node, line))) if line.is_fault() => {
+            (_, Some(Kind::LoggedFault(_)), Some((node, line))) if line.is_fault() => {
                 why.push(quote(node, line));
             }
             // These name no part, so a line that does is the better lead.

@@ -12,8 +12,8 @@ use facts::journal::past::Past;
 use facts::journal::{Daemon, Ending, FenceCause, SymptomKind};
 use facts::name::NodeName;
 
-use super::ailment::Ailment;
 use super::clock::{MINUTE, Ms, SECOND};
+use super::logged_fault::LoggedFault;
 use super::outage::{Case, Fate, LEAD, Outage, PAUSE, was_running};
 use super::timeline::{LEAVING, Moment, Timeline, What};
 
@@ -37,7 +37,7 @@ pub(super) struct Cause {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Kind {
-    Ailment(Ailment),
+    LoggedFault(LoggedFault),
     CarrierLost,
     /// The nodes left on purpose, and the rest had too few votes.
     TooFewVotes,
@@ -130,7 +130,7 @@ impl<'a> Onset<'a> {
 
         found.sort_by_key(|cause| {
             // A driver that resets a hung card also takes its link down.
-            let is_hang = matches!(cause.kind, Kind::Ailment(Ailment::CardHung(_)));
+            let is_hang = matches!(cause.kind, Kind::LoggedFault(LoggedFault::CardHung(_)));
             (
                 Reverse(cause.nodes.len()),
                 !is_hang,
@@ -147,7 +147,7 @@ impl<'a> Onset<'a> {
         for moment in self.moments() {
             let lead = match moment.what {
                 _ if moment.node != *node => continue,
-                What::Ailment(Ailment::WatchdogNear) => UNTIL_WARNING,
+                What::LoggedFault(LoggedFault::WatchdogNear) => UNTIL_WARNING,
                 What::WatchdogRanOut => UNTIL_RUN_OUT,
                 _ => continue,
             };
@@ -165,28 +165,32 @@ impl<'a> Onset<'a> {
         let fault = match &moment.what {
             What::CardDown(_) if is_cut_off => return Some(Kind::CarrierLost),
             What::CardError(_) if is_cut_off => {
-                return Some(Kind::Ailment(Ailment::Host(SymptomKind::CardErrors)));
+                return Some(Kind::LoggedFault(LoggedFault::Host(
+                    SymptomKind::CardErrors,
+                )));
             }
             what => what.fault()?,
         };
 
         let fits = match fault {
-            Ailment::CardHung(_) => age <= PAUSE,
+            LoggedFault::CardHung(_) => age <= PAUSE,
             // A node that sees its peers go is working. Its trouble is in the network.
             _ if self.has_noticed(&moment.node) => false,
             // The kernel reports these after a timeout too.
-            Ailment::Host(SymptomKind::StorageFailure | SymptomKind::KernelFault) => age <= LEAD,
+            LoggedFault::Host(SymptomKind::StorageFailure | SymptomKind::KernelFault) => {
+                age <= LEAD
+            }
             _ if moment.at > self.first_sign(&moment.node) => false,
-            Ailment::Host(SymptomKind::MachineCheck) => age <= LEAD,
-            Ailment::Host(SymptomKind::OutOfMemory)
-            | Ailment::PmxcfsFailed
-            | Ailment::DaemonFailed(
+            LoggedFault::Host(SymptomKind::MachineCheck) => age <= LEAD,
+            LoggedFault::Host(SymptomKind::OutOfMemory)
+            | LoggedFault::PmxcfsFailed
+            | LoggedFault::DaemonFailed(
                 Daemon::Corosync | Daemon::Pmxcfs | Daemon::HaLrm | Daemon::WatchdogMux,
             ) => age <= PAUSE,
             // Nodes run for weeks with the other faults.
             _ => false,
         };
-        fits.then(|| Kind::Ailment(fault.clone()))
+        fits.then(|| Kind::LoggedFault(fault.clone()))
     }
 
     /// Returns the candidates that follow from how the nodes failed, the most specific first.
@@ -219,7 +223,7 @@ impl<'a> Onset<'a> {
         [
             Cause::new(Kind::TooFewVotes, left),
             Cause::new(
-                Kind::Ailment(Ailment::Host(SymptomKind::KernelFault)),
+                Kind::LoggedFault(LoggedFault::Host(SymptomKind::KernelFault)),
                 crashed,
             ),
             Cause::new(Kind::HaStuck, self.fenced_nodes(FenceCause::HaStuck)),

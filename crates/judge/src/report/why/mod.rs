@@ -4,10 +4,10 @@
 //! node's fate, and fates that belong together are an outage. Words come last.
 
 mod account;
-mod ailment;
 mod cause;
 mod changes;
 mod clock;
+mod logged_fault;
 mod outage;
 mod report;
 mod timeline;
@@ -27,9 +27,9 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use account::Writer;
-use ailment::Ailment;
 use clock::{DAY, Ms, timestamp};
 use health::words::format_duration;
+use logged_fault::LoggedFault;
 use outage::{LEAD, Outage};
 use timeline::{Moment, Timeline};
 use unusual::Quote;
@@ -48,7 +48,7 @@ const MAX_QUOTES: usize = 12;
 const MIN_QUOTES: usize = 3;
 const DATE: &str = "%a %d %b %H:%M";
 
-type Faults<'a> = BTreeMap<&'a Ailment, Vec<&'a Moment>>;
+type Faults<'a> = BTreeMap<&'a LoggedFault, Vec<&'a Moment>>;
 
 #[derive(Debug, Clone)]
 pub struct Question {

@@ -11,9 +11,9 @@ use facts::journal::{BootEnd, Ending, FenceCause, JournalEvent, boot_end};
 use facts::name::NodeName;
 use facts::parse::past::detail;
 
-use super::ailment::Ailment;
 use super::cause::{Cause, FIRST_WAVE, Kind, Onset};
 use super::clock::{MINUTE, Ms, SECOND, timestamp};
+use super::logged_fault::LoggedFault;
 use super::timeline::{LEAVING, Moment, Timeline, What};
 
 /// The longest pause between the events of one outage.
@@ -195,13 +195,13 @@ impl Outage {
     }
 
     /// Whether a fault is the cause of this outage, or comes with every outage.
-    pub(super) fn covers(&self, moment: &Moment, fault: &Ailment) -> bool {
-        if matches!(fault, Ailment::TokenLost | Ailment::WatchdogNear) {
+    pub(super) fn covers(&self, moment: &Moment, fault: &LoggedFault) -> bool {
+        if matches!(fault, LoggedFault::TokenLost | LoggedFault::WatchdogNear) {
             return self.is_near(moment.at, moment.at, FIRST_WAVE);
         }
 
         self.cause.as_ref().is_some_and(|cause| {
-            cause.kind == Kind::Ailment(fault.clone())
+            cause.kind == Kind::LoggedFault(fault.clone())
                 && cause.nodes.contains(&moment.node)
                 && moment.at <= self.last_case_at() + LEAVING
                 && moment.until >= self.at - LEAD

@@ -7,8 +7,8 @@ use facts::journal::{Daemon, JournalEvent, Meaning};
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::parse::past::detail;
 
-use super::ailment::{Ailment, find_faults};
 use super::clock::{MINUTE, Ms, SECOND};
+use super::logged_fault::{LoggedFault, find_faults};
 
 /// A node leaves the membership within this time after it has said so.
 pub(super) const LEAVING: Ms = 30 * SECOND;
@@ -42,14 +42,14 @@ pub(super) enum What {
     PowerButton,
     ShutdownAsked,
     /// The first of a series of lines that show this fault.
-    Ailment(Ailment),
+    LoggedFault(LoggedFault),
     Booted,
 }
 
 impl What {
-    pub(super) fn fault(&self) -> Option<&Ailment> {
+    pub(super) fn fault(&self) -> Option<&LoggedFault> {
         match self {
-            Self::Ailment(fault) => Some(fault),
+            Self::LoggedFault(fault) => Some(fault),
             _ => None,
         }
     }

@@ -7,9 +7,9 @@ use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName};
 use facts::shell;
 
-use super::ailment::Ailment;
 use super::cause::{Cause, Kind};
 use super::clock::{Ms, SECOND};
+use super::logged_fault::LoggedFault;
 use super::outage::{Fate, Outage};
 use super::timeline::{Moment, What};
 
@@ -86,7 +86,7 @@ fn event_sentence(what: &What, who: &str, peers: &str) -> String {
         What::Recovered(services) => format!("HA moved {services} to {peers}"),
         What::PowerButton => format!("the power button of {who} was pressed"),
         What::ShutdownAsked => format!("{who} began to shut down"),
-        What::Ailment(fault) => describe_fault(fault, who),
+        What::LoggedFault(fault) => describe_fault(fault, who),
         What::Booted => format!("{who} booted"),
     }
 }
@@ -102,32 +102,36 @@ fn card_name(card: Option<&IfaceName>) -> &str {
     card.map_or("a network card", IfaceName::as_str)
 }
 
-pub(super) fn describe_fault(fault: &Ailment, who: &str) -> String {
+pub(super) fn describe_fault(fault: &LoggedFault, who: &str) -> String {
     match fault {
-        Ailment::Host(SymptomKind::MachineCheck) => format!("{who} logged a hardware error"),
-        Ailment::Host(SymptomKind::StorageFailure) => {
+        LoggedFault::Host(SymptomKind::MachineCheck) => format!("{who} logged a hardware error"),
+        LoggedFault::Host(SymptomKind::StorageFailure) => {
             format!("a disk or a file system of {who} failed")
         }
-        Ailment::Host(SymptomKind::StorageErrors) => format!("{who} logged disk errors"),
-        Ailment::Host(SymptomKind::CorrectedErrors) => format!("{who} corrected hardware errors"),
-        Ailment::Host(SymptomKind::OutOfMemory) => format!("{who} ran out of memory"),
-        Ailment::Host(SymptomKind::HungTasks) => format!("processes hung on {who}"),
-        Ailment::Host(SymptomKind::CardErrors) => format!("a network card of {who} logged errors"),
-        Ailment::Host(_) => format!("the kernel of {who} reported a fault"),
-        Ailment::CardHung(card) => format!("{} of {who} hung", card_name(card.as_ref())),
-        Ailment::BondDown => format!("a bond of {who} lost its last port"),
-        Ailment::DaemonFailed(daemon) => format!("{daemon} on {who} failed"),
-        Ailment::PmxcfsFailed => format!("the database of /etc/pve failed on {who}"),
-        Ailment::HaLoopSlow => format!("HA on {who} stood still for over 30 s"),
-        Ailment::WatchdogNear => format!("the watchdog of {who} was about to run out"),
-        Ailment::TokenLost => format!("corosync on {who} lost its token"),
+        LoggedFault::Host(SymptomKind::StorageErrors) => format!("{who} logged disk errors"),
+        LoggedFault::Host(SymptomKind::CorrectedErrors) => {
+            format!("{who} corrected hardware errors")
+        }
+        LoggedFault::Host(SymptomKind::OutOfMemory) => format!("{who} ran out of memory"),
+        LoggedFault::Host(SymptomKind::HungTasks) => format!("processes hung on {who}"),
+        LoggedFault::Host(SymptomKind::CardErrors) => {
+            format!("a network card of {who} logged errors")
+        }
+        LoggedFault::Host(_) => format!("the kernel of {who} reported a fault"),
+        LoggedFault::CardHung(card) => format!("{} of {who} hung", card_name(card.as_ref())),
+        LoggedFault::BondDown => format!("a bond of {who} lost its last port"),
+        LoggedFault::DaemonFailed(daemon) => format!("{daemon} on {who} failed"),
+        LoggedFault::PmxcfsFailed => format!("the database of /etc/pve failed on {who}"),
+        LoggedFault::HaLoopSlow => format!("HA on {who} stood still for over 30 s"),
+        LoggedFault::WatchdogNear => format!("the watchdog of {who} was about to run out"),
+        LoggedFault::TokenLost => format!("corosync on {who} lost its token"),
     }
 }
 
 pub(super) fn describe_cause(cause: &Cause) -> String {
     let nodes = listed(&cause.nodes);
     match &cause.kind {
-        Kind::Ailment(fault) => format!("Probably because {}.", describe_fault(fault, &nodes)),
+        Kind::LoggedFault(fault) => format!("Probably because {}.", describe_fault(fault, &nodes)),
         Kind::CarrierLost if cause.nodes.len() == 1 => format!(
             "A card of {nodes} lost its link at that moment. The cause is probably that card, its \
              cable or its switch port."
@@ -168,7 +172,7 @@ pub(super) fn describe_cause(cause: &Cause) -> String {
 pub(super) fn cause_remedy(cause: &Cause) -> String {
     let nodes = listed(&cause.nodes);
     let remedy = match &cause.kind {
-        Kind::Ailment(fault) => &fault_remedy(fault, &nodes),
+        Kind::LoggedFault(fault) => &fault_remedy(fault, &nodes),
         Kind::CarrierLost if cause.nodes.len() > 1 => "Read the log and the uptime of the switch.",
         Kind::CarrierLost | Kind::CutOff => {
             &format!("Check the corosync cable of {nodes}, and the switch's log for that time.")
@@ -177,7 +181,7 @@ pub(super) fn cause_remedy(cause: &Cause) -> String {
             "Run `pvecm status` before you take a node down. A cluster of two nodes needs a QDevice."
         }
         Kind::CorosyncStopped => "Stop pve-ha-lrm and pve-ha-crm before you stop corosync.",
-        Kind::HaStuck => &fault_remedy(&Ailment::HaLoopSlow, &nodes),
+        Kind::HaStuck => &fault_remedy(&LoggedFault::HaLoopSlow, &nodes),
         Kind::Stalled => {
             &format!("Look at the load, the memory and the swap of {nodes} at that time.")
         }
@@ -195,31 +199,37 @@ pub(super) fn cause_remedy(cause: &Cause) -> String {
 const NETWORK_REMEDY: &str =
     "Read the log of corosync's switch, and look for heavy traffic on its network at that time.";
 
-pub(super) fn fault_remedy(fault: &Ailment, nodes: &str) -> String {
+pub(super) fn fault_remedy(fault: &LoggedFault, nodes: &str) -> String {
     let remedy = match fault {
-        Ailment::TokenLost => return NETWORK_REMEDY.to_owned(),
-        Ailment::CardHung(Some(card)) => &format!(
+        LoggedFault::TokenLost => return NETWORK_REMEDY.to_owned(),
+        LoggedFault::CardHung(Some(card)) => &format!(
             "try the card without offloading (`{}`), and update its firmware",
             shell!("ethtool -K {} tso off gso off", card)
         ),
-        Ailment::CardHung(None) | Ailment::Host(SymptomKind::CardErrors) => {
+        LoggedFault::CardHung(None) | LoggedFault::Host(SymptomKind::CardErrors) => {
             "check the card's seat, cable and firmware"
         }
-        Ailment::BondDown => "check the cables of the bond, and the logs of their switches",
-        Ailment::DaemonFailed(daemon) => {
+        LoggedFault::BondDown => "check the cables of the bond, and the logs of their switches",
+        LoggedFault::DaemonFailed(daemon) => {
             &format!("read `{}`", shell!("journalctl -u {}", daemon.unit()))
         }
-        Ailment::PmxcfsFailed => "check that the system disk works and has free space",
-        Ailment::HaLoopSlow | Ailment::WatchdogNear => "check the system disk's health and load",
-        Ailment::Host(SymptomKind::MachineCheck | SymptomKind::CorrectedErrors) => {
+        LoggedFault::PmxcfsFailed => "check that the system disk works and has free space",
+        LoggedFault::HaLoopSlow | LoggedFault::WatchdogNear => {
+            "check the system disk's health and load"
+        }
+        LoggedFault::Host(SymptomKind::MachineCheck | SymptomKind::CorrectedErrors) => {
             "read the BMC's event log, and test the memory"
         }
-        Ailment::Host(SymptomKind::StorageFailure | SymptomKind::StorageErrors) => {
+        LoggedFault::Host(SymptomKind::StorageFailure | SymptomKind::StorageErrors) => {
             "check the disk that the kernel names (`journalctl -p err -t kernel`), and its cable"
         }
-        Ailment::Host(SymptomKind::HungTasks) => "look for a disk or a file server that was slow",
-        Ailment::Host(SymptomKind::OutOfMemory) => "give the guests or ZFS's cache less memory",
-        Ailment::Host(_) => "read the kernel's trace, in the journal or in /var/lib/systemd/pstore",
+        LoggedFault::Host(SymptomKind::HungTasks) => {
+            "look for a disk or a file server that was slow"
+        }
+        LoggedFault::Host(SymptomKind::OutOfMemory) => "give the guests or ZFS's cache less memory",
+        LoggedFault::Host(_) => {
+            "read the kernel's trace, in the journal or in /var/lib/systemd/pstore"
+        }
     };
     format!("On {nodes}, {remedy}.")
 }

@@ -12,7 +12,7 @@ use facts::network::link::Link;
 use facts::network::routes::NeighbourEntry;
 use facts::report::Family;
 use facts::report::read_error::ReadError;
-use health::whatif::{Certainty, Hypothesis, Outcome, Rank};
+use health::whatif::{Certainty, FailureSet, Outcome, Rank};
 use health::world::input::{Dependence, Input};
 
 fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
@@ -21,7 +21,7 @@ fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
 
 fn what_if(fixture: &ClusterFixture, parts: impl IntoIterator<Item = Element>) -> Outcome {
     let mut what_if = fixture.scene().what_if().unwrap();
-    what_if.simulate(&Hypothesis::down(parts)).unwrap()
+    what_if.simulate(&FailureSet::down(parts)).unwrap()
 }
 
 fn port(node: &str, port: &str) -> Element {

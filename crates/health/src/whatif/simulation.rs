@@ -5,7 +5,6 @@
 //! not guess. A link or the qdevice's vote can be unknown, so each result has two ranks: the
 //! certain one, and the one if everything unknown turns out badly.
 
-use super::ballot::Vote;
 use super::catalog::ItemId;
 use super::failure::FailureMode;
 use super::impact::Impact;
@@ -13,6 +12,7 @@ use super::mask::NodeMask;
 use super::outcome::Rank;
 use super::present::Membership;
 use super::reach::{self, ReachableGroup};
+use super::vote_cache::Vote;
 use super::{Certainty, WhatIf};
 use crate::element::Element;
 use crate::topology::ServicePlace;
@@ -42,7 +42,7 @@ pub(crate) enum UnknownReason {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct PlayResult {
+pub(crate) struct SimulationResult {
     pub(crate) failed: Vec<(ItemId, FailureMode)>,
     pub(crate) removed: NodeMask,
     pub(crate) affected: Impact,
@@ -63,7 +63,10 @@ enum DeviceVote {
 
 impl WhatIf {
     /// Computes the partitions that remain after these failures, their quorum, and the severity.
-    pub(crate) fn simulate_failures(&mut self, failed: &[(ItemId, FailureMode)]) -> PlayResult {
+    pub(crate) fn simulate_failures(
+        &mut self,
+        failed: &[(ItemId, FailureMode)],
+    ) -> SimulationResult {
         let mut removed = NodeMask::default();
         for (id, _) in failed {
             // A node outside all memberships cannot be lost again.
@@ -90,7 +93,7 @@ impl WhatIf {
             self.add_partitions(*membership, group, device, &mut partitions);
         }
 
-        let mut result = PlayResult {
+        let mut result = SimulationResult {
             failed: failed.to_vec(),
             removed,
             affected,
@@ -177,7 +180,7 @@ impl WhatIf {
         device: DeviceVote,
     ) -> (Vote, Option<UnknownReason>) {
         let mut ask = |with| {
-            self.ballot
+            self.vote_cache
                 .count_votes(&self.present, membership, nodes, with)
         };
         match device {
@@ -289,7 +292,7 @@ impl WhatIf {
     }
 
     /// Returns the result's severity as (certain, worst possible).
-    fn rank(&self, result: &PlayResult) -> (Rank, Rank) {
+    fn rank(&self, result: &SimulationResult) -> (Rank, Rank) {
         let mut rank = Rank::Nothing;
         if !result.removed.is_empty() || self.loses_redundancy(result) {
             rank = Rank::RedundancyLost;
@@ -304,8 +307,8 @@ impl WhatIf {
         }
 
         let is_slow = self
-            .reforming(result)
-            .is_some_and(|reforming| reforming.is_dangerous);
+            .regrouping(result)
+            .is_some_and(|regrouping| regrouping.is_dangerous);
         for partition in &result.partitions {
             if !partition.is_changed || partition.had_quorum == Some(false) {
                 continue;
@@ -348,7 +351,7 @@ impl WhatIf {
     }
 
     /// Whether a surviving node loses, or might lose, any path, peer or the qdevice's vote.
-    fn loses_redundancy(&self, result: &PlayResult) -> bool {
+    fn loses_redundancy(&self, result: &SimulationResult) -> bool {
         let affected = &result.affected;
         if !affected.cuts.is_empty() || !affected.needs.is_empty() {
             return true;

@@ -11,7 +11,7 @@ use super::timeline::{BOOTING, Moment, What};
 const MAX_REPLAYED: u64 = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Ailment {
+pub(super) enum LoggedFault {
     Host(SymptomKind),
     CardHung(Option<IfaceName>),
     BondDown,
@@ -22,7 +22,7 @@ pub(super) enum Ailment {
     TokenLost,
 }
 
-impl Ailment {
+impl LoggedFault {
     /// Returns the fault that a single line proves.
     fn of_line(line: &JournalEvent, is_booting: bool) -> Option<Self> {
         Some(match line.meaning.as_ref()? {
@@ -60,7 +60,8 @@ pub(super) fn find_faults(name: &NodeName, node: &NodePast, boot: &Boot) -> Vec<
 
         let at = line.time.unwrap_or(boot.first).as_millisecond();
         let is_booting = at < boot.first.as_millisecond() + BOOTING;
-        let (fault, pause, is_certain, symptom_line) = match Ailment::of_line(line, is_booting) {
+        let (fault, pause, is_certain, symptom_line) = match LoggedFault::of_line(line, is_booting)
+        {
             Some(_) if digest.is_planned_work(line) => continue,
             Some(fault) => (fault, PAUSE, true, None),
             None if line.is_fault() => {
@@ -69,12 +70,17 @@ pub(super) fn find_faults(name: &NodeName, node: &NodePast, boot: &Boot) -> Vec<
                 };
                 let expiry = symptom.until.map_or(0, |until| until.as_millisecond() - at);
                 let is_certain = symptom.certainty == Certainty::Certain;
-                (Ailment::Host(symptom.kind), expiry, is_certain, Some(line))
+                (
+                    LoggedFault::Host(symptom.kind),
+                    expiry,
+                    is_certain,
+                    Some(line),
+                )
             }
             None => continue,
         };
 
-        let mut moment = Moment::new(at, name, What::Ailment(fault));
+        let mut moment = Moment::new(at, name, What::LoggedFault(fault));
         moment.until += fold.span_ms;
         let mut earlier = all.iter_mut();
         match earlier.rfind(|series| series.moment.what == moment.what) {

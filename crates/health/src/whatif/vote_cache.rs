@@ -27,11 +27,11 @@ pub(crate) struct Vote {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Ballot {
+pub(crate) struct VoteCache {
     kept: HashMap<(usize, NodeMask, bool), Vote>,
 }
 
-impl Ballot {
+impl VoteCache {
     /// Returns the vote count and quorum state if only `members` remain of the membership at index
     /// `membership`.
     pub(crate) fn count_votes(
