@@ -16,7 +16,7 @@ use proto::codec::check_fields;
 use proto::fact::family_to_wire;
 use proto::v1;
 use quorate_collector::api::enrol::applicant;
-use quorate_collector::cluster::keeper::intake::Intake;
+use quorate_collector::cluster::keeper::decoder::StreamDecoder;
 use quorate_collector::cluster::keeper::{Now, hello};
 use quorate_collector::store::ledger::decision::SpoolId;
 use v1::agent_message::Message;
@@ -48,7 +48,7 @@ fn take(bytes: &[u8]) {
         mono_ms: 1,
         unix_ms: 1_800_000_000_000,
     };
-    let _ = Intake::new(VERSION.to_owned(), SpoolId([1; 16])).take(message, now);
+    let _ = StreamDecoder::new(VERSION.to_owned(), SpoolId([1; 16])).take(message, now);
 }
 
 fn enrol(bytes: &[u8]) {

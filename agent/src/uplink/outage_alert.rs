@@ -40,9 +40,9 @@ pub(super) async fn watch(shared: UplinkContext) {
     let mut lost_since = BTreeMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
-        let mut sight = Sight::of(&shared);
-        lost_since.retain(|node, _| sight.lost.contains(node));
-        for node in &sight.lost {
+        let mut view = LocalView::of(&shared);
+        lost_since.retain(|node, _| view.lost.contains(node));
+        for node in &view.lost {
             lost_since.entry(node.clone()).or_insert_with(Instant::now);
         }
 
@@ -54,11 +54,10 @@ pub(super) async fn watch(shared: UplinkContext) {
             collector = connected.or(collector);
         } else if outage.since.elapsed() >= VOTES_AFTER {
             let is_told = |since: &Instant| *since + TOLD_WITHIN < outage.since;
-            sight
-                .lost
+            view.lost
                 .retain(|node| !lost_since.get(node).is_some_and(is_told));
             outage
-                .vote_and_alert(&shared, collector.as_deref(), sight)
+                .vote_and_alert(&shared, collector.as_deref(), view)
                 .await;
         }
     }
@@ -66,7 +65,7 @@ pub(super) async fn watch(shared: UplinkContext) {
 
 /// The cluster as this node sees it.
 #[derive(Debug, Default)]
-struct Sight {
+struct LocalView {
     /// It is empty if corosync does not answer.
     corosync: Corosync,
     /// The nodes that have left without a shutdown.
@@ -75,20 +74,20 @@ struct Sight {
     shut_down: BTreeSet<NodeName>,
 }
 
-impl Sight {
+impl LocalView {
     fn of(shared: &UplinkContext) -> Self {
         let facts = Snapshot::of(
             &shared.latest_facts,
             &[Family::Corosync, Family::Members, Family::Ha],
         );
-        let mut sight = Self {
+        let mut view = Self {
             corosync: facts.corosync().cloned().unwrap_or_default(),
             ..Self::default()
         };
 
         for node in facts.members().iter().flat_map(|members| &members.nodes) {
             // Without corosync, pmxcfs shows every node as offline.
-            if node.online != Some(false) || sight.corosync.members.is_none() {
+            if node.online != Some(false) || view.corosync.members.is_none() {
                 continue;
             }
             let mode = facts
@@ -96,13 +95,13 @@ impl Sight {
                 .and_then(|ha| ha.lrm.get(&node.name)?.mode.as_ref());
             match mode {
                 Some(LrmMode::Restart | LrmMode::Shutdown | LrmMode::Maintenance) => {
-                    &mut sight.shut_down
+                    &mut view.shut_down
                 }
-                _ => &mut sight.lost,
+                _ => &mut view.lost,
             }
             .insert(node.name.clone());
         }
-        sight
+        view
     }
 }
 
@@ -132,7 +131,7 @@ impl Outage {
     /// Withdraws this node's vote, and sends the all-clear if this node has sent the alert.
     async fn end(&self, shared: &UplinkContext) {
         if self.since.elapsed() >= VOTES_AFTER {
-            let (host, corosync) = (shared.host(), Sight::of(shared).corosync);
+            let (host, corosync) = (shared.host(), LocalView::of(shared).corosync);
             spawn_blocking(move || withdraw(&host, &corosync));
         }
         if self.alert == AlertState::Sent {
@@ -147,18 +146,18 @@ impl Outage {
         &mut self,
         shared: &UplinkContext,
         collector: Option<&str>,
-        sight: Sight,
+        view: LocalView,
     ) {
         let (host, state, gone_for) = (shared.host(), self.alert, self.since.elapsed());
         let voted = spawn_blocking(move || {
-            let is_own_turn = vote(&host, &sight.corosync, state, gone_for, Timestamp::now());
-            (is_own_turn, sight)
+            let is_own_turn = vote(&host, &view.corosync, state, gone_for, Timestamp::now());
+            (is_own_turn, view)
         });
-        let Ok((is_own_turn, sight)) = voted.await else {
+        let Ok((is_own_turn, view)) = voted.await else {
             return;
         };
         let has_news = match self.alert {
-            AlertState::Sent => !sight.lost.is_subset(&self.told),
+            AlertState::Sent => !view.lost.is_subset(&self.told),
             AlertState::Pending | AlertState::Failed => is_own_turn,
         };
         if !has_news || Instant::now() < self.alert_due {
@@ -170,12 +169,12 @@ impl Outage {
             .to_zoned_datetime(jiff::tz::TimeZone::system());
         let since = since.strftime("%R %Z").to_string();
         let outcome = send_alert(
-            &alert_title(&since, &sight),
-            &alert_text(collector, &since, &sight),
+            &alert_title(&since, &view),
+            &alert_text(collector, &since, &view),
         )
         .await;
         if outcome == AlertState::Sent {
-            self.told.extend(sight.lost);
+            self.told.extend(view.lost);
         }
         if self.alert != AlertState::Sent {
             self.alert = outcome;
@@ -184,12 +183,12 @@ impl Outage {
     }
 }
 
-fn alert_title(since: &str, sight: &Sight) -> String {
-    match sight.lost.is_empty() {
+fn alert_title(since: &str, view: &LocalView) -> String {
+    match view.lost.is_empty() {
         true => format!("cluster not monitored: no collector since {since}"),
         false => format!(
             "CRITICAL {} down or cut off, and no collector since {since}",
-            listed_with_verb(&sight.lost)
+            listed_with_verb(&view.lost)
         ),
     }
 }
@@ -199,19 +198,19 @@ fn listed_with_verb(nodes: &BTreeSet<NodeName>) -> String {
     format!("{} {verb}", enumerated(nodes))
 }
 
-fn alert_text(collector: Option<&str>, since: &str, sight: &Sight) -> String {
+fn alert_text(collector: Option<&str>, since: &str, view: &LocalView) -> String {
     let mut paragraphs = Vec::new();
-    if !sight.lost.is_empty() {
+    if !view.lost.is_empty() {
         paragraphs.push(format!(
             "{} down or cut off. Guests there are probably down, until HA restarts them or the node is back. \
              Check power, console and cables.",
-            listed_with_verb(&sight.lost)
+            listed_with_verb(&view.lost)
         ));
     }
-    if !sight.shut_down.is_empty() {
+    if !view.shut_down.is_empty() {
         paragraphs.push(format!(
             "{} not back from a shutdown.",
-            listed_with_verb(&sight.shut_down)
+            listed_with_verb(&view.shut_down)
         ));
     }
 
@@ -222,7 +221,7 @@ fn alert_text(collector: Option<&str>, since: &str, sight: &Sight) -> String {
         "The cluster is not monitored: the collector{place} has not answered since {since}."
     ));
 
-    let corosync = &sight.corosync;
+    let corosync = &view.corosync;
     let votes = match corosync.total_votes.zip(corosync.quorum) {
         Some((total, needed)) if total >= needed => {
             format!("The cluster has quorum: {total} votes, {needed} needed.")
@@ -282,20 +281,20 @@ mod tests {
             votes_if_cast: Some(1),
             flags: None,
         };
-        let mut sight = Sight::default();
-        (sight.corosync.total_votes, sight.corosync.quorum) = (Some(2), Some(2));
-        sight.corosync.qdevice = Some(qdevice);
+        let mut view = LocalView::default();
+        (view.corosync.total_votes, view.corosync.quorum) = (Some(2), Some(2));
+        view.corosync.qdevice = Some(qdevice);
         expect![[r#"
             The cluster is not monitored: the collector on qdevice-pi:7460 has not answered since 03:02 UTC.
 
             The cluster has quorum: 2 votes, 2 needed. The QDevice is gone, too.
 
-            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(Some("qdevice-pi:7460"), "03:02 UTC", &sight));
+            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(Some("qdevice-pi:7460"), "03:02 UTC", &view));
 
-        (sight.corosync.total_votes, sight.corosync.qdevice) = (Some(1), None);
-        sight.lost.insert(NodeName::new("pve-05").unwrap());
+        (view.corosync.total_votes, view.corosync.qdevice) = (Some(1), None);
+        view.lost.insert(NodeName::new("pve-05").unwrap());
         expect!["CRITICAL pve-05 is down or cut off, and no collector since 03:02 UTC"]
-            .assert_eq(&alert_title("03:02 UTC", &sight));
+            .assert_eq(&alert_title("03:02 UTC", &view));
         expect![[r#"
             pve-05 is down or cut off. Guests there are probably down, until HA restarts them or the node is back. Check power, console and cables.
 
@@ -303,6 +302,6 @@ mod tests {
 
             The cluster has no quorum: 1 of the 2 votes that it needs.
 
-            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(None, "03:02 UTC", &sight));
+            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(None, "03:02 UTC", &view));
     }
 }

@@ -22,9 +22,9 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use crate::access::permission::concurrency_limit::ConcurrencyLimit;
 use crate::access::permission::peer::{Peer, peer};
 use crate::access::permission::refusal::{RefusalReason, Refusals};
+use crate::cluster::keeper::decoder::StreamDecoder;
 use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::cluster::keeper::hello::{self, Greeting};
-use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::keeper::refusal::StreamRefusal;
 use crate::cluster::registry::keepers::Keepers;
@@ -152,12 +152,12 @@ impl AgentStream {
         drop(without_hello);
         match greeted {
             Ok((keeper, greeting)) => {
-                let intake = Intake::new(greeting.version.clone(), greeting.spool);
+                let decoder = StreamDecoder::new(greeting.version.clone(), greeting.spool);
                 // Do not keep a copy of `to_agent`: it would hold the stream open after the
                 // cluster's task ends it.
                 if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
                     tokio::select! {
-                        () = self.forward_messages(intake, &keeper, &mailbox) => {}
+                        () = self.forward_messages(decoder, &keeper, &mailbox) => {}
                         // The set of collectors changed. Make the agent reconnect, so that it gets
                         // their new addresses.
                         () = members => mailbox.end(Status::unavailable("the collector's members changed")).await,
@@ -193,7 +193,7 @@ impl AgentStream {
     /// stream.
     async fn forward_messages(
         &mut self,
-        mut intake: Intake,
+        mut decoder: StreamDecoder,
         keeper: &Keeper,
         mailbox: &MailboxSender,
     ) {
@@ -205,7 +205,7 @@ impl AgentStream {
             let taken = match message {
                 Ok(Some(message)) => {
                     let bytes = message.encoded_len();
-                    let taken = intake.take(message, keeper.now());
+                    let taken = decoder.take(message, keeper.now());
                     taken
                         .map(|arrived| (arrived, bytes))
                         .map_err(StreamStop::from)

@@ -36,7 +36,7 @@ use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::state::Input;
 use crate::cluster::keeper::view::{ClusterView, NodeView};
 use crate::cluster::registry::keepers::Keepers;
-use crate::store::ledger::decision::KeptEvent;
+use crate::store::ledger::decision::LedgerEvent;
 use crate::store::ledger::{EventsWanted, Ledger, MAX_EVENTS_READ, MAX_NEWEST};
 
 /// The request size limit. Queries are small.
@@ -369,7 +369,7 @@ impl EventListing {
     }
 }
 
-fn stored_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
+fn stored_event(kept: &LedgerEvent) -> Result<v1::StoredEvent, Status> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
         Status::data_loss(format!(
             "the event at place {} is not readable: {error}",

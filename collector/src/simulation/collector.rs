@@ -16,8 +16,8 @@ use tokio::sync::{mpsc, watch};
 use super::faults::{Faults, ReceiverFault, Timeline};
 use super::store::{FailingStore, Log, Observation};
 use super::{CLUSTER_ID, CLUSTER_NAME, VERSION};
+use crate::cluster::keeper::decoder::StreamDecoder;
 use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
-use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::{CollectorRole, hello};
 use crate::cluster::registry::keepers::Keepers;
 use crate::cluster::wall_clock;
@@ -264,14 +264,14 @@ async fn read_stream(
         return;
     };
     let greeting = hello::check(first, &cluster_id(), &node).unwrap();
-    let mut intake = Intake::new(greeting.version.clone(), greeting.spool);
+    let mut decoder = StreamDecoder::new(greeting.version.clone(), greeting.spool);
     let Some(mailbox) = keeper.open(greeting, to_agent).await else {
         return;
     };
 
     while let Some(message) = messages.recv().await {
         let bytes = message.encoded_len();
-        let arrived = match intake.take(message, keeper.now()) {
+        let arrived = match decoder.take(message, keeper.now()) {
             Ok(arrived) => arrived,
             Err(refusal) => return mailbox.end((&refusal).into()).await,
         };

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use facts::name::identity::ClusterId;
 
 use super::faults::{StoreFault, Timeline};
-use crate::store::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
+use crate::store::ledger::decision::{Decision, LedgerEvent, LedgerRecord, LedgerStep, Revision};
 use crate::store::ledger::testing::{Faults, Memory};
 use crate::store::ledger::{
     AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot,
@@ -128,11 +128,11 @@ impl Ledger for FailingStore {
         self.reach(false).await?.snapshot_now(cluster)
     }
 
-    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError> {
         self.reach(false).await?.events_now(wanted)
     }
 
-    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<LedgerStep>, LedgerError> {
         self.reach(false).await?.steps_now(cluster, after)
     }
 

@@ -43,7 +43,7 @@ impl WebServer {
 
     /// Whether this member watches the cluster. A standalone collector watches all.
     pub(super) fn watches_cluster(&self, cluster: &ClusterId) -> bool {
-        self.outlooks.keepers().member_epoch(cluster).is_ok()
+        self.forecasts.keepers().member_epoch(cluster).is_ok()
     }
 
     /// Returns the data sources for a cluster's pages, or `None` if its keeper is unavailable.
@@ -52,8 +52,8 @@ impl WebServer {
             id: ClusterId::new(cluster.id.as_str()).ok()?,
             name: cluster.name.clone(),
         };
-        let keeper = self.outlooks.keepers().keeper(&cluster.id).await.ok()?;
-        Some(PageSources::new(&keeper, self.outlooks.subscribe(cluster)))
+        let keeper = self.forecasts.keepers().keeper(&cluster.id).await.ok()?;
+        Some(PageSources::new(&keeper, self.forecasts.subscribe(cluster)))
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) async fn forward_to_decider(
     let mut caller = server.caller_and_cluster(&parts);
     if caller.is_none() {
         // The session or key may have been created on another member just now.
-        server.outlooks.keepers().caught_up().await;
+        server.forecasts.keepers().caught_up().await;
         caller = server.caller_and_cluster(&parts);
     }
     let Some((peer, wanted)) = caller else {
@@ -137,7 +137,7 @@ impl WebServer {
 
         let deadline = Instant::now() + TAKEOVER_TIMEOUT;
         while !self.watches_cluster(cluster) && Instant::now() < deadline {
-            for address in self.outlooks.keepers().placement()?.addresses_for(cluster) {
+            for address in self.forecasts.keepers().placement()?.addresses_for(cluster) {
                 if let Some(response) = send_to_member(&address, &tls, parts, body).await {
                     return Some(response);
                 }

@@ -36,8 +36,8 @@ use super::target::{PagePlace, Target};
 const MAX_UNSENT: usize = 64;
 /// The minimum time between two renderings of a page, so that a burst of changes is rendered once.
 const RENDER_PAUSE: Duration = Duration::from_millis(100);
-/// How long a page that is useless without the first outlook waits for it, before it shows an error.
-const OUTLOOK_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long a page that is useless without the first forecast waits for it, before it shows an error.
+const FORECAST_TIMEOUT: Duration = Duration::from_secs(6);
 /// The interval for rechecking a reader's access. Any certificate change also triggers a check.
 const CHECKED_EVERY: Duration = Duration::from_secs(5);
 /// The header that stops nginx from buffering events.
@@ -118,9 +118,10 @@ impl WebServer {
             };
             let page = maker.render_page(&key.target, &mut cache).await;
 
-            let lacks_outlook = maker.sources.is_some() && maker.outlook.is_none();
-            let is_early =
-                lacks_outlook && page.code.is_server_error() && started.elapsed() < OUTLOOK_TIMEOUT;
+            let lacks_forecast = maker.sources.is_some() && maker.forecast.is_none();
+            let is_early = lacks_forecast
+                && page.code.is_server_error()
+                && started.elapsed() < FORECAST_TIMEOUT;
             if !is_early {
                 sender.send_replace(Some(Arc::new(page)));
             }

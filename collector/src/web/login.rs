@@ -293,7 +293,7 @@ impl WebServer {
     /// Returns whether a token is valid. Waits for it in case another member has just created it.
     async fn await_token(&self, kind: AccessTokenKind, secret: &str) -> bool {
         if self.token_holder(kind, secret).is_none() {
-            self.outlooks.keepers().caught_up().await;
+            self.forecasts.keepers().caught_up().await;
         }
         self.token_holder(kind, secret).is_some()
     }

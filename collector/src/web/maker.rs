@@ -9,14 +9,14 @@ use tonic::Status;
 use views::html::links::Links;
 
 use super::clusters;
-use super::outlook::VerdictOutlook;
+use super::forecast::VerdictForecast;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
 use crate::access::permission::peer::Peer;
 
 /// How long a single answer, such as one of the API, waits for the first computation of which nodes are safe to take down.
-const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
+const FIRST_FORECAST: Duration = Duration::from_millis(1_500);
 
 /// Renders the pages of one cluster with one reader's rights.
 pub(super) struct PageMaker {
@@ -28,7 +28,7 @@ pub(super) struct PageMaker {
     /// matches.
     pub(super) clusters: Vec<v1::Cluster>,
     pub(super) cluster: Result<Option<v1::Cluster>, Status>,
-    pub(super) outlook: Option<Arc<VerdictOutlook>>,
+    pub(super) forecast: Option<Arc<VerdictForecast>>,
     /// The data sources whose changes cause the page to be rendered again.
     pub(super) sources: Option<PageSources>,
 }
@@ -36,10 +36,10 @@ pub(super) struct PageMaker {
 impl WebServer {
     /// Creates a page maker. `wanted` is the cluster's name or id, or empty for the only cluster.
     pub(super) async fn page_maker(&self, reader: &Peer, wanted: &str) -> PageMaker {
-        self.page_maker_within(reader, wanted, FIRST_OUTLOOK).await
+        self.page_maker_within(reader, wanted, FIRST_FORECAST).await
     }
 
-    /// Like [`Self::page_maker`], with a time limit for the first outlook.
+    /// Like [`Self::page_maker`], with a time limit for the first forecast.
     pub(super) async fn page_maker_within(
         &self,
         reader: &Peer,
@@ -57,8 +57,8 @@ impl WebServer {
             Ok(Some(cluster)) => self.page_sources(cluster).await,
             _ => None,
         };
-        let outlook = match &mut sources {
-            Some(sources) => sources.outlook(limit).await,
+        let forecast = match &mut sources {
+            Some(sources) => sources.forecast(limit).await,
             None => None,
         };
 
@@ -78,7 +78,7 @@ impl WebServer {
 
             clusters,
             cluster,
-            outlook,
+            forecast,
             sources,
         }
     }

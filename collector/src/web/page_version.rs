@@ -9,7 +9,7 @@ use judge::finding::Finding;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::outlook::VerdictOutlook;
+use super::forecast::VerdictForecast;
 use super::shared::SharedReceiver;
 use crate::cluster::keeper::handle::Keeper;
 use crate::cluster::keeper::view::ClusterView;
@@ -41,20 +41,20 @@ pub(super) struct PageSources {
     pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
     version: PageVersion,
-    outlook: SharedReceiver<VerdictOutlook>,
+    forecast: SharedReceiver<VerdictForecast>,
 }
 
 impl PageSources {
     /// Subscribes to the cluster's changes. Call this before reading any data for the page, so that
     /// no later change is missed.
-    pub(super) fn new(keeper: &Keeper, outlook: SharedReceiver<VerdictOutlook>) -> Self {
+    pub(super) fn new(keeper: &Keeper, forecast: SharedReceiver<VerdictForecast>) -> Self {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
         Self {
             keeper: keeper.clone(),
             views,
             version,
-            outlook,
+            forecast,
         }
     }
 
@@ -65,19 +65,19 @@ impl PageSources {
 
     /// Returns the newest snapshot of what is safe to take down. Waits up to `time_limit` for the
     /// first one.
-    pub(super) async fn outlook(&mut self, time_limit: Duration) -> Option<Arc<VerdictOutlook>> {
-        let first = self.outlook.wait_for(Option::is_some);
-        // After a timeout the result is `None`: the outlook is still being computed.
+    pub(super) async fn forecast(&mut self, time_limit: Duration) -> Option<Arc<VerdictForecast>> {
+        let first = self.forecast.wait_for(Option::is_some);
+        // After a timeout the result is `None`: the forecast is still being computed.
         drop(timeout(time_limit, first).await);
-        self.outlook.borrow_and_update().clone()
+        self.forecast.borrow_and_update().clone()
     }
 
-    /// Waits until the cluster's displayed state or its outlook has changed.
+    /// Waits until the cluster's displayed state or its forecast has changed.
     pub(super) async fn changed(mut self) {
         let is_other = |view: &Arc<ClusterView>| PageVersion::of(view) != self.version;
         let is_gone = tokio::select! {
             seen = self.views.wait_for(is_other) => seen.is_err(),
-            judged = self.outlook.changed() => judged.is_err(),
+            judged = self.forecast.changed() => judged.is_err(),
         };
         if is_gone {
             // Another collector machine has taken over the cluster. Render again shortly, so that

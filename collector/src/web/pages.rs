@@ -24,9 +24,9 @@ use views::page::notice::ErrorPage;
 use views::page::problem::ProblemPage;
 use views::page::thing::ElementPage;
 
+use super::forecast::VerdictForecast;
 use super::live::RenderedPage;
 use super::maker::PageMaker;
-use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
 use super::trends::TrendsCache;
@@ -51,10 +51,10 @@ pub(super) struct PageCache {
     trends: TrendsCache,
 }
 
-/// The cached result of a failure simulation. It is valid until the cluster's `VerdictOutlook` is
+/// The cached result of a failure simulation. It is valid until the cluster's `VerdictForecast` is
 /// recomputed.
 struct Simulation {
-    of_outlook: Instant,
+    of_forecast: Instant,
     failures: Vec<v1::Failure>,
     answer: v1::WhatIfResponse,
 }
@@ -124,13 +124,13 @@ impl PageMaker {
 
     /// Whether each node and each switch is safe to take down.
     pub(super) fn take_downs(&self) -> Vec<TakeDown> {
-        let outlook = self.outlook.as_deref();
-        outlook.map_or_else(Vec::new, VerdictOutlook::take_downs)
+        let forecast = self.forecast.as_deref();
+        forecast.map_or_else(Vec::new, VerdictForecast::take_downs)
     }
 
     /// Returns the simulated effect of each single failure.
     pub(super) fn risks(&self) -> Result<&v1::ListRisksResponse, Status> {
-        self.outlook()?.risks.as_ref().map_err(Status::clone)
+        self.forecast()?.risks.as_ref().map_err(Status::clone)
     }
 
     /// Returns all nodes and switches of the cluster.
@@ -174,7 +174,7 @@ impl PageMaker {
             }
             PagePlace::Network => Ok(to_rendered_page(&NetworkPage {
                 context: self.context(),
-                network: &self.outlook()?.network,
+                network: &self.forecast()?.network,
             })),
             PagePlace::WhatIf(words) => self.what_if_page(words, cache).await,
             PagePlace::Node(name) => self.node_page(name, cache).await,
@@ -205,9 +205,9 @@ impl PageMaker {
         }
     }
 
-    fn outlook(&self) -> Result<&VerdictOutlook, Status> {
+    fn forecast(&self) -> Result<&VerdictForecast, Status> {
         let why = || Status::unavailable("the first check of this cluster is still running");
-        self.outlook.as_deref().ok_or_else(why)
+        self.forecast.as_deref().ok_or_else(why)
     }
 
     pub(super) async fn status(&self) -> Result<v1::ClusterStatus, Status> {
@@ -273,15 +273,18 @@ impl PageMaker {
             .await
     }
 
-    /// Predicts the effect of these failures. The result is cached until the outlook is recomputed.
+    /// Predicts the effect of these failures. The result is cached until the forecast is recomputed.
     async fn simulate(
         &self,
         failures: &[v1::Failure],
         cache: &mut PageCache,
     ) -> Result<v1::WhatIfResponse, Status> {
-        let computed_at = self.outlook.as_ref().map(|outlook| outlook.computed_at());
+        let computed_at = self
+            .forecast
+            .as_ref()
+            .map(|forecast| forecast.computed_at());
         if let Some(simulation) = &cache.simulation
-            && Some(simulation.of_outlook) == computed_at
+            && Some(simulation.of_forecast) == computed_at
             && simulation.failures == failures
         {
             return Ok(simulation.answer.clone());
@@ -293,8 +296,8 @@ impl PageMaker {
         };
         let answer = self.services.query().what_if(request).await?.into_inner();
 
-        cache.simulation = computed_at.map(|of_outlook| Simulation {
-            of_outlook,
+        cache.simulation = computed_at.map(|of_forecast| Simulation {
+            of_forecast,
             failures: failures.to_vec(),
             answer: answer.clone(),
         });

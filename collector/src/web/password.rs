@@ -248,7 +248,7 @@ impl WebServer {
         }
 
         // The password may have been set on another member just now.
-        self.outlooks.keepers().caught_up().await;
+        self.forecasts.keepers().caught_up().await;
 
         let (account, typed) = (name.to_owned(), typed.to_owned());
         let verified =

@@ -9,11 +9,11 @@ use rustls::ServerConfig;
 use tonic::service::Routes;
 
 use super::certificate::PageCertificate;
+use super::forecast::Forecasts;
 use super::forward;
 use super::listener::{WebListener, serve_members};
 use super::login_links::LoginService;
 use super::oidc::Provider;
-use super::outlook::Outlooks;
 use super::plain_http::BrowserAdmission;
 use super::routes::routes;
 use super::server::WebServer;
@@ -94,7 +94,7 @@ impl Web {
             oidc.map(|settings| Provider::new(settings, self.transport)),
             collector,
             services,
-            Outlooks::new(checks),
+            Forecasts::new(checks),
         ));
 
         let (router, refusals) = (routes(server), collector.refusals());

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::watch;
 
+use super::forecast::Forecasts;
 use super::live::{PageKey, RenderedPage};
 use super::oidc::Provider;
-use super::outlook::Outlooks;
 use super::password::PasswordLimits;
 use super::services::LocalServices;
 use super::settings::PageSettings;
@@ -34,7 +34,7 @@ pub(crate) struct WebServer {
     pub(super) identities: Arc<Identities>,
     pub(super) services: LocalServices,
     pub(super) refusals: Arc<Refusals>,
-    pub(super) outlooks: Outlooks,
+    pub(super) forecasts: Forecasts,
     pub(super) live_pages: SharedValues<PageKey, RenderedPage>,
     pub(super) page_quota: Quota,
     pub(super) forward_quota: Quota,
@@ -58,14 +58,14 @@ impl WebServer {
         provider: Option<Provider>,
         collector: &Collector,
         services: LocalServices,
-        outlooks: Outlooks,
+        forecasts: Forecasts,
     ) -> Self {
         Self {
             settings,
             identities: collector.identities(),
             services,
             refusals: collector.refusals(),
-            outlooks,
+            forecasts,
             live_pages: SharedValues::default(),
             page_quota: Quota::new(PAGES),
             forward_quota: Quota::new(FORWARDED),

@@ -20,7 +20,7 @@ use tonic::Status;
 use views::convert::IntoMessage;
 
 use crate::cluster::keeper::handle::Keeper;
-use crate::store::ledger::decision::{KeptEvent, KeptStep};
+use crate::store::ledger::decision::{LedgerEvent, LedgerStep};
 use crate::store::ledger::{
     EventsWanted, HistoryMark, Ledger, LedgerError, MAX_EVENTS_READ, MAX_NEWEST, MAX_STEPS_READ,
     Newest, NewestWanted,
@@ -207,7 +207,7 @@ impl<T> Pages<T> {
 
 /// Whether the event sorts before the problem change. On a tie it does, because events explain
 /// problems.
-fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
+fn is_before(event: &LedgerEvent, step: &LedgerStep) -> bool {
     event.event.kept_unix_ms <= step.step.at_unix_ms
 }
 
@@ -248,7 +248,7 @@ fn pop_cursor(marks: &mut &[HistoryMark], place: u64) -> u64 {
 }
 
 /// Converts an event to an entry. Returns `None` for an event number that was skipped.
-fn event_entry(kept: &KeptEvent) -> Option<v1::HistoryEntry> {
+fn event_entry(kept: &LedgerEvent) -> Option<v1::HistoryEntry> {
     let event = match v1::Event::decode(kept.event.body.as_slice()) {
         Ok(event) => event,
         Err(error) => {
@@ -279,7 +279,7 @@ fn event_entry(kept: &KeptEvent) -> Option<v1::HistoryEntry> {
     })
 }
 
-fn problem_entry(kept: &KeptStep) -> v1::HistoryEntry {
+fn problem_entry(kept: &LedgerStep) -> v1::HistoryEntry {
     let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
     let details = kept.step.step.details().or(opening);

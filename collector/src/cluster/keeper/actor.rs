@@ -17,9 +17,9 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, 
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 
+use super::decoder::DecodedMessage;
 use super::handle::{ActorOptions, CollectorClock, KeeperCommand, ToAgent};
 use super::hello::Greeting;
-use super::intake::DecodedMessage;
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::recorder::Recorder;
 use super::refusal::StreamRefusal;

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::Status;
 
 use super::StreamId;
-use super::intake::ArrivedMessage;
+use super::decoder::ArrivedMessage;
 
 /// The capacity of a mailbox, in messages.
 const MAX_MESSAGES: usize = 32;

@@ -1,15 +1,15 @@
 //! The keeper: the task that owns one cluster's state, tracks its nodes' reports and persists their
 //! events.
 //!
-//! Each stream has an [`intake`] that decodes messages into facts. Each cluster has one [`state`]
+//! Each stream has a [`decoder`] that decodes messages into facts. Each cluster has one [`state`]
 //! that processes them round-robin. Neither does I/O or reads a clock, so a simulation can drive
 //! them. The [`actor`] supplies the state with messages, time and the ledger, and publishes an
 //! immutable [`view`].
 
+pub mod decoder;
 pub mod fresh_answers;
 pub mod handle;
 pub mod hello;
-pub mod intake;
 pub mod late_events;
 pub mod mailbox;
 pub mod refusal;

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use proto::v1;
 
 use super::clock::BootClock;
+use super::decoder::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::fact_limits::over_limit_message;
 use super::hello::{Greeting, is_newer};
-use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::late_events;
 use super::view::NodeView;
 use super::{

@@ -6,7 +6,7 @@ use alerts::problem::late::LateLine;
 use facts::name::NodeName;
 use prost::Message as _;
 
-use super::intake::NewEvent;
+use super::decoder::NewEvent;
 use super::{MAX_WAITING_BYTES, MAX_WAITING_EVENTS, Now};
 use crate::store::ledger::decision::{SpoolId, TakenEvent};
 

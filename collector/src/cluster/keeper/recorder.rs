@@ -11,7 +11,7 @@ use judge::finding::Severity;
 use prost::Message as _;
 
 use super::Now;
-use super::intake::DecodedMessage;
+use super::decoder::DecodedMessage;
 use super::state::{Entry, Input, KeeperState};
 use crate::store::recording::{AFTERMATH_MS, ChunkName, Occasion, Recordings, SEGMENT_MS};
 

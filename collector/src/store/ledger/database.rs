@@ -18,7 +18,7 @@ use health::trend::Minutes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::append::append;
-use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
+use super::decision::{Decision, LedgerEvent, LedgerRecord, LedgerStep, Revision};
 use super::history::{newest, steps};
 use super::read::{events, head, records, snapshot};
 use super::retention::{
@@ -325,12 +325,12 @@ impl Ledger for SqlLedger {
             .await
     }
 
-    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError> {
         let wanted = wanted.clone();
         self.read_with(move |sql| events(sql, &wanted)).await
     }
 
-    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<LedgerStep>, LedgerError> {
         let cluster = cluster.clone();
         self.read_with(move |sql| steps(sql, cluster.as_str(), after))
             .await

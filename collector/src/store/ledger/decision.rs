@@ -97,7 +97,7 @@ pub struct LedgerRecord {
 
 /// A stored event and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptEvent {
+pub struct LedgerEvent {
     /// The position among the cluster's events. Starts at 1 and has no gaps.
     pub place: u64,
     pub event: TakenEvent,
@@ -105,7 +105,7 @@ pub struct KeptEvent {
 
 /// A stored change to a problem, and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptStep {
+pub struct LedgerStep {
     /// The position among the cluster's problem changes. Starts at 1; events are counted
     /// separately.
     pub place: u64,
@@ -114,7 +114,7 @@ pub struct KeptStep {
     pub opening: ProblemTransition,
 }
 
-impl KeptStep {
+impl LedgerStep {
     /// The details that the fault opened with.
     pub fn opening_details(&self) -> Option<&ProblemDetails> {
         self.opening.step.details()

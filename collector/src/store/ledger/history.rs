@@ -4,7 +4,7 @@
 
 use facts::name::NodeName;
 
-use super::decision::KeptStep;
+use super::decision::LedgerStep;
 use super::read::head;
 use super::unreadable::UnreadableRows;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
@@ -23,7 +23,7 @@ const STEPS: &str = "
     FROM transition AS step";
 
 /// Returns one page of problem changes after the ledger position `after`, oldest first.
-pub(super) fn steps(sql: &dyn Sql, cluster: &str, mut after: u64) -> SqlResult<Vec<KeptStep>> {
+pub(super) fn steps(sql: &dyn Sql, cluster: &str, mut after: u64) -> SqlResult<Vec<LedgerStep>> {
     let select =
         format!("{STEPS} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
     let mut unreadable = UnreadableRows::new(cluster, "transition");
@@ -122,8 +122,8 @@ fn scan_newest_first(
     }
 }
 
-fn parse_step_row(row: &SqlRow) -> SqlResult<KeptStep> {
-    Ok(KeptStep {
+fn parse_step_row(row: &SqlRow) -> SqlResult<LedgerStep> {
+    Ok(LedgerStep {
         place: row.count(0)?,
         step: row.json(1)?,
         opening: row.json(2)?,

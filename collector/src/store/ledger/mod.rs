@@ -41,7 +41,7 @@ use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 
 use crate::store::sql::transaction::DatabaseError;
-use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};
+use decision::{Decision, LedgerEvent, LedgerRecord, LedgerState, LedgerStep, Revision};
 
 /// The most ledger records that one read returns.
 pub const MAX_RECORDS_READ: usize = 500;
@@ -222,11 +222,11 @@ pub trait Ledger: Send + Sync + 'static {
     }
 
     /// Returns the matching events in ledger order, at most [`MAX_EVENTS_READ`].
-    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError>;
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError>;
 
     /// Returns the problem changes after position `after`, oldest first, at most
     /// [`MAX_STEPS_READ`].
-    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError>;
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<LedgerStep>, LedgerError>;
 
     /// Returns the positions of the newest events and problem changes.
     async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError>;

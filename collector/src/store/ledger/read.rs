@@ -7,7 +7,7 @@ use alerts::problem::Problems;
 use facts::name::NodeName;
 
 use super::decision::{
-    DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
+    DecisionId, LedgerEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
 };
 use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, Snapshot, faults, maintenances};
 use crate::store::sql::parameter::params;
@@ -114,7 +114,7 @@ pub(super) fn spools(
     Ok(spools)
 }
 
-pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<KeptEvent>> {
+pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<LedgerEvent>> {
     let limit = number(wanted.limit.min(MAX_EVENTS_READ) as u64);
     let named = wanted.node.as_ref().map_or("", NodeName::as_str);
     let rows = sql.query(
@@ -133,7 +133,7 @@ pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<Kept
             kept_unix_ms: row.get(5)?,
             body: row.get(6)?,
         };
-        events.push(KeptEvent {
+        events.push(LedgerEvent {
             place: row.count(0)?,
             event,
         });

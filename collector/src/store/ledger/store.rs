@@ -16,7 +16,7 @@ use health::trend::Minutes;
 use tokio::sync::{Mutex, watch};
 
 use super::database::SqlLedger;
-use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
+use super::decision::{Decision, DecisionId, LedgerEvent, LedgerRecord, LedgerStep, Revision};
 use super::retention::Retention;
 use super::sqlite_schema::existing;
 use super::trends::{StoredTrends, TrendRow};
@@ -234,11 +234,11 @@ impl Ledger for LedgerStore {
         self.get_or_reopen().await?.epoch(cluster).await
     }
 
-    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError> {
         self.get_or_reopen().await?.events(wanted).await
     }
 
-    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<LedgerStep>, LedgerError> {
         self.get_or_reopen().await?.steps(cluster, after).await
     }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use alerts::problem::ProblemTransition;
 use facts::name::identity::ClusterId;
 
-use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
+use super::decision::{Decision, DecisionId, LedgerEvent, LedgerRecord, LedgerStep, Revision};
 use super::{
     AppendOutcome, EventsWanted, HistoryMark, Ledger, LedgerError, MAX_EVENTS_READ,
     MAX_RECORDS_READ, MAX_STEPS_READ, Newest, NewestWanted, Snapshot,
@@ -36,8 +36,8 @@ pub struct Faults {
 #[derive(Debug, Default)]
 struct Cluster {
     records: Vec<LedgerRecord>,
-    events: Vec<KeptEvent>,
-    steps: Vec<KeptStep>,
+    events: Vec<LedgerEvent>,
+    steps: Vec<LedgerStep>,
     snapshot: Snapshot,
     late: Vec<(Revision, u64, Arc<Decision>)>,
 }
@@ -135,7 +135,7 @@ impl Memory {
     }
 
     /// The synchronous version of [`Ledger::events`].
-    pub fn events_now(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+    pub fn events_now(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
         let cluster = store.sync(&wanted.cluster);
@@ -161,7 +161,11 @@ impl Memory {
     }
 
     /// The synchronous version of [`Ledger::steps`].
-    pub fn steps_now(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+    pub fn steps_now(
+        &self,
+        cluster: &ClusterId,
+        after: u64,
+    ) -> Result<Vec<LedgerStep>, LedgerError> {
         let mut store = self.lock();
         store.may_fail()?;
         let steps = store.sync(cluster).steps.iter();
@@ -309,7 +313,7 @@ impl Cluster {
         });
         for event in &decision.events {
             if let Some(place) = head.kept.take(event) {
-                self.events.push(KeptEvent {
+                self.events.push(LedgerEvent {
                     place,
                     event: event.clone(),
                 });
@@ -321,7 +325,7 @@ impl Cluster {
                 .steps
                 .iter()
                 .find(|kept| kept.step.record == step.record);
-            self.steps.push(KeptStep {
+            self.steps.push(LedgerStep {
                 place: self.steps.len() as u64 + 1,
                 step: step.clone(),
                 opening: opening.map_or_else(|| step.clone(), |kept| kept.step.clone()),
@@ -355,11 +359,11 @@ impl Ledger for Memory {
         self.snapshot_now(cluster)
     }
 
-    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
+    async fn events(&self, wanted: &EventsWanted) -> Result<Vec<LedgerEvent>, LedgerError> {
         self.events_now(wanted)
     }
 
-    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
+    async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<LedgerStep>, LedgerError> {
         self.steps_now(cluster, after)
     }
 

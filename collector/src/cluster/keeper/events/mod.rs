@@ -16,7 +16,7 @@ use judge::maintenance::record::MaintenanceTransition;
 
 pub(super) use steps::StepOutcome;
 
-use super::intake::NewEvent;
+use super::decoder::NewEvent;
 use super::pending_steps::PendingSteps;
 use super::queue::{Queue, Row};
 use super::refusal::StreamRefusal;

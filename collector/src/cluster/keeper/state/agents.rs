@@ -5,8 +5,8 @@ use proto::v1;
 use v1::collector_message::Message;
 
 use super::{KeeperState, Output};
+use crate::cluster::keeper::decoder::HeartbeatMessage;
 use crate::cluster::keeper::hello::Greeting;
-use crate::cluster::keeper::intake::HeartbeatMessage;
 use crate::cluster::keeper::{
     ANSWER_EVERY_MS, HEARTBEAT_MS, MEMBER_ANSWERS_EVERY_MS, MEMBER_SILENCE_MS, Now, StreamId,
 };

@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, MaintenanceRequest};
 use crate::cluster::declarations::Declarations;
+use crate::cluster::keeper::decoder::ArrivedMessage;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::hello::Greeting;
-use crate::cluster::keeper::intake::ArrivedMessage;
 use crate::cluster::keeper::node::NodeState;
 use crate::cluster::keeper::{CollectorRole, Now, StreamId};
 use crate::store::ledger::Snapshot;

@@ -4,8 +4,8 @@ use facts::name::NodeName;
 
 use super::KeeperState;
 use crate::cluster::keeper::Now;
+use crate::cluster::keeper::decoder::{FactsMessage, NewEvent};
 use crate::cluster::keeper::fact_limits::MAX_CLUSTER_BYTES;
-use crate::cluster::keeper::intake::{FactsMessage, NewEvent};
 
 impl KeeperState {
     /// Stores a node's facts within its memory budget, and counts those that are too large.

@@ -19,10 +19,10 @@ use proto::v1;
 use v1::collector_message::Message;
 
 use super::authority::AuthorityTracker;
+use super::decoder::{ArrivedMessage, DecodedMessage, NewEvent};
 use super::events::Events;
 pub use super::events::LedgerRequest;
 use super::hello::Greeting;
-use super::intake::{ArrivedMessage, DecodedMessage, NewEvent};
 use super::node::{NodeState, OpenStream};
 pub use super::questions::QuestionError;
 use super::questions::{Answered, PendingQuestions};

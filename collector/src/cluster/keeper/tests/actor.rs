@@ -14,12 +14,12 @@ use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message;
 
 use crate::cluster::keeper::CollectorRole;
+use crate::cluster::keeper::decoder::StreamDecoder;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::handle::{
     ActorOptions, CollectorClock, Keeper, ToAgent, agent_channel,
 };
 use crate::cluster::keeper::hello;
-use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::keeper::questions::QuestionError;
 use crate::cluster::keeper::refusal::StreamRefusal;
@@ -78,7 +78,7 @@ fn keeper_with_permits(ledger: Arc<Memory>, tick_permits: Arc<Semaphore>) -> Kee
 
 pub(crate) struct Agent {
     keeper: Keeper,
-    intake: Intake,
+    decoder: StreamDecoder,
     sender: MailboxSender,
     from_collector: mpsc::Receiver<ToAgent>,
 }
@@ -107,12 +107,12 @@ impl Agent {
         };
         let node = NodeName::new(node).unwrap();
         let greeting = hello::check(message, &cluster(), &node).unwrap();
-        let intake = Intake::new(greeting.version.clone(), greeting.spool);
+        let decoder = StreamDecoder::new(greeting.version.clone(), greeting.spool);
         let (to_agent, from_collector) = agent_channel();
         let sender = keeper.open(greeting, to_agent).await.unwrap();
         let mut agent = Self {
             keeper: keeper.clone(),
-            intake,
+            decoder,
             sender,
             from_collector,
         };
@@ -125,7 +125,7 @@ impl Agent {
             boottime_ms: 1 + self.keeper.now().mono_ms,
             message: Some(message),
         };
-        let arrived = self.intake.take(message, self.keeper.now()).unwrap();
+        let arrived = self.decoder.take(message, self.keeper.now()).unwrap();
         self.sender.send(arrived, 100).await
     }
 

@@ -23,8 +23,8 @@ use proto::v1;
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message as ToAgent;
 
+use super::decoder::StreamDecoder;
 use super::hello::{self, Greeting};
-use super::intake::Intake;
 use super::questions::QuestionError;
 use super::refusal::StreamRefusal;
 use super::state::{KeeperState, LedgerRequest, Output};
@@ -127,7 +127,7 @@ fn events(numbers: impl IntoIterator<Item = u64>) -> FromAgent {
 struct KeeperHarness {
     state: KeeperState,
     ledger: Arc<Memory>,
-    intakes: BTreeMap<StreamId, Intake>,
+    decoders: BTreeMap<StreamId, StreamDecoder>,
     now: Now,
     sent: Vec<(StreamId, ToAgent)>,
     ended: Vec<(StreamId, StreamRefusal)>,
@@ -166,7 +166,7 @@ impl KeeperHarness {
         Self {
             state: KeeperState::new(cluster(), own(), VERSION, writer, snapshot),
             ledger,
-            intakes: BTreeMap::new(),
+            decoders: BTreeMap::new(),
             now: Now {
                 mono_ms: 0,
                 unix_ms: 1_700_000_000_000,
@@ -191,8 +191,8 @@ impl KeeperHarness {
             message: Some(FromAgent::Hello(hello)),
         };
         let greeting = hello::check(message, &cluster(), &node).unwrap();
-        let intake = Intake::new(greeting.version.clone(), greeting.spool);
-        self.intakes.insert(stream, intake);
+        let decoder = StreamDecoder::new(greeting.version.clone(), greeting.spool);
+        self.decoders.insert(stream, decoder);
         self.state.opened(stream, &greeting, self.now);
         self.work();
         stream
@@ -208,8 +208,8 @@ impl KeeperHarness {
             boottime_ms: UP_MS + self.now.mono_ms - late_ms,
             message: Some(message),
         };
-        let intake = self.intakes.get_mut(&stream).unwrap();
-        match intake.take(message, self.now) {
+        let decoder = self.decoders.get_mut(&stream).unwrap();
+        match decoder.take(message, self.now) {
             Ok(arrived) => self.state.message(stream, arrived, self.now),
             Err(refusal) => {
                 self.ended.push((stream, refusal));

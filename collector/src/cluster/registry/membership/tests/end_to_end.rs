@@ -11,9 +11,9 @@ use crate::access::identity::ca::ProvenKey;
 use crate::access::identity::certificate::IssuedCertificate;
 use crate::access::identity::enrolment::{Applicant, NotEnrolled};
 use crate::access::identity::node::{EnrolmentState, KnownCluster};
+use crate::cluster::keeper::decoder::StreamDecoder;
 use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::cluster::keeper::hello;
-use crate::cluster::keeper::intake::Intake;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::registry::roster::Roster;
 use crate::store::ledger::testing::Memory;
@@ -64,7 +64,7 @@ fn ask_to_enrol(
 }
 
 struct Agent {
-    intake: Intake,
+    decoder: StreamDecoder,
     letters: MailboxSender,
     received: mpsc::Receiver<ToAgent>,
     boottime_ms: u64,
@@ -94,10 +94,10 @@ impl Agent {
             message: Some(FromAgent::Hello(hello)),
         };
         let greeting = hello::check(message, &cluster(), &name(node)).unwrap();
-        let intake = Intake::new(greeting.version.clone(), greeting.spool);
+        let decoder = StreamDecoder::new(greeting.version.clone(), greeting.spool);
         let (to_agent, received) = agent_channel();
         Self {
-            intake,
+            decoder,
             letters: keeper.open(greeting, to_agent).await.unwrap(),
             received,
             boottime_ms,
@@ -120,7 +120,7 @@ impl Agent {
             boottime_ms: self.boottime_ms,
             message: Some(FromAgent::Report(report)),
         };
-        let arrived = self.intake.take(message, keeper.now()).unwrap();
+        let arrived = self.decoder.take(message, keeper.now()).unwrap();
         self.letters.send(arrived, 1).await;
         // Drain the collector's messages, so that the channel does not fill up.
         while self.received.try_recv().is_ok() {}

@@ -113,7 +113,7 @@ impl TryFrom<RecordedEvent> for NewEvent {
 
 /// The state of one stream's decoding.
 #[derive(Debug)]
-pub struct Intake {
+pub struct StreamDecoder {
     version: String,
     spool: SpoolId,
     /// Until the full report, the collector has only the facts of an earlier stream.
@@ -121,7 +121,7 @@ pub struct Intake {
     sizes: FactSizes,
 }
 
-impl Intake {
+impl StreamDecoder {
     pub fn new(version: String, spool: SpoolId) -> Self {
         Self {
             version,

@@ -1,7 +1,7 @@
-//! The outlook of a cluster: whether each node and switch is safe to take down, and what one more
+//! The forecast of a cluster: whether each node and switch is safe to take down, and what one more
 //! failure would do.
 //!
-//! The outlook is shared by all readers and computed only while there are any. It is recomputed
+//! The forecast is shared by all readers and computed only while there are any. It is recomputed
 //! after a change and before [`VALID_MS`] has passed.
 
 use std::sync::Arc;
@@ -29,17 +29,17 @@ use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::registry::keepers::Keepers;
 
-/// The interval for recomputing the outlook if nothing changes.
+/// The interval for recomputing the forecast if nothing changes.
 const RECOMPUTE_EVERY: Duration = Duration::from_secs(10);
 /// The interval for asking the nodes whether `/etc/pve` responds. If it hangs, this takes seconds.
 const ASK_EVERY: Duration = Duration::from_secs(10);
-/// The pause after computing the outlook, as a multiple of the time that the computation took. This
+/// The pause after computing the forecast, as a multiple of the time that the computation took. This
 /// limits CPU use.
 const PAUSE_FACTOR: u32 = 4;
 /// The longest pause between two computations, which bounds the delay before a change is evaluated.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
-/// How long the outlook is still computed without a viewer, so that it is ready for the next page.
+/// How long the forecast is still computed without a viewer, so that it is ready for the next page.
 const LINGER: Duration = Duration::from_secs(30);
 
 const _: () = assert!(
@@ -50,7 +50,7 @@ const _: () = assert!(
 /// A snapshot of which nodes and switches are safe to take down, and what one more failure would
 /// do.
 #[derive(Debug)]
-pub(super) struct VerdictOutlook {
+pub(super) struct VerdictForecast {
     computed_at: Instant,
     take_downs: Vec<TakeDown>,
     /// The simulated effect of each single failure, or the reason why the simulation is not
@@ -59,7 +59,7 @@ pub(super) struct VerdictOutlook {
     pub(super) network: v1::GetNetworkResponse,
 }
 
-impl VerdictOutlook {
+impl VerdictForecast {
     /// Returns when this snapshot was computed. The time also serves as its id.
     pub(super) fn computed_at(&self) -> Instant {
         self.computed_at
@@ -79,13 +79,13 @@ impl VerdictOutlook {
     }
 }
 
-/// The shared [`VerdictOutlook`] of each cluster that somebody is viewing.
-pub(crate) struct Outlooks {
+/// The shared [`VerdictForecast`] of each cluster that somebody is viewing.
+pub(crate) struct Forecasts {
     checks: Arc<ChecksService>,
-    shared: SharedValues<ClusterId, VerdictOutlook>,
+    shared: SharedValues<ClusterId, VerdictForecast>,
 }
 
-impl Outlooks {
+impl Forecasts {
     pub(crate) fn new(checks: Arc<ChecksService>) -> Self {
         Self {
             checks,
@@ -97,23 +97,23 @@ impl Outlooks {
         &self.checks.keepers
     }
 
-    /// Subscribes to a cluster's outlook. It is recomputed while any receiver exists, and a little longer.
-    pub(super) fn subscribe(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
+    /// Subscribes to a cluster's forecast. It is recomputed while any receiver exists, and a little longer.
+    pub(super) fn subscribe(&self, cluster: KnownCluster) -> SharedReceiver<VerdictForecast> {
         let checks = Arc::clone(&self.checks);
         let key = cluster.id.clone();
         self.shared.subscribe(&key, |sender| async move {
-            OutlookTask { checks, cluster }.run(&sender).await;
+            ForecastTask { checks, cluster }.run(&sender).await;
         })
     }
 }
 
-struct OutlookTask {
+struct ForecastTask {
     checks: Arc<ChecksService>,
     cluster: KnownCluster,
 }
 
-impl OutlookTask {
-    async fn run(self, sender: &SharedSender<VerdictOutlook>) {
+impl ForecastTask {
+    async fn run(self, sender: &SharedSender<VerdictForecast>) {
         let (answers_sender, fresh_answers) = watch::channel(None);
         tokio::join!(
             self.keep_asking_nodes(&answers_sender),
@@ -137,11 +137,11 @@ impl OutlookTask {
         }
     }
 
-    /// Recomputes and publishes the outlook after each change of the cluster, and periodically.
+    /// Recomputes and publishes the forecast after each change of the cluster, and periodically.
     async fn keep_recomputing(
         &self,
         mut fresh_answers: watch::Receiver<Option<FreshAnswers>>,
-        sender: &SharedSender<VerdictOutlook>,
+        sender: &SharedSender<VerdictForecast>,
     ) {
         // This cannot fail: the sender outlives this future.
         let _ = fresh_answers.wait_for(Option::is_some).await;
@@ -158,10 +158,10 @@ impl OutlookTask {
             let (started, version) = (Instant::now(), PageVersion::of(&view));
             let answers = fresh_answers.borrow().clone().unwrap_or_default();
 
-            let outlook = self
-                .compute_outlook(keeper.now(), view, answers, why_not)
+            let forecast = self
+                .compute_forecast(keeper.now(), view, answers, why_not)
                 .await;
-            sender.send_replace(Some(Arc::new(outlook)));
+            sender.send_replace(Some(Arc::new(forecast)));
 
             sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
             let changed = views.wait_for(|view| PageVersion::of(view) != version);
@@ -173,34 +173,34 @@ impl OutlookTask {
 
     /// Computes which nodes and switches are safe to take down. If `why_not` is set, this collector
     /// cannot decide, and every verdict is UNKNOWN for that reason.
-    async fn compute_outlook(
+    async fn compute_forecast(
         &self,
         now: Now,
         view: Arc<ClusterView>,
         fresh_answers: FreshAnswers,
         why_not: Option<Unavailable>,
-    ) -> VerdictOutlook {
+    ) -> VerdictForecast {
         let computed_at = Instant::now();
-        let outlook = run_blocking(move || {
+        let forecast = run_blocking(move || {
             let preview = Preview {
                 view: &view,
                 now,
                 fresh_answers,
                 why_not,
             };
-            Ok(VerdictOutlook {
+            Ok(VerdictForecast {
                 computed_at,
                 take_downs: preview.take_downs(),
                 risks: risks(&view, false, now),
                 network: network(&view, "", now)?,
             })
         });
-        outlook.await.unwrap_or_else(VerdictOutlook::unknown)
+        forecast.await.unwrap_or_else(VerdictForecast::unknown)
     }
 }
 
-impl VerdictOutlook {
-    /// Creates an empty outlook for a computation that failed.
+impl VerdictForecast {
+    /// Creates an empty forecast for a computation that failed.
     fn unknown(why: Status) -> Self {
         Self {
             computed_at: Instant::now(),
