@@ -13,6 +13,7 @@ use crate::element::purpose::Purpose;
 use crate::fault::*;
 use crate::state::{Health, State};
 use crate::topology::{DEFAULT_MTU, Need, PathState};
+use crate::world::World;
 
 /// Something that work on a cluster can rely on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,10 +57,6 @@ struct ToCorosync {
 impl Health<'_> {
     pub(super) fn stakes(&self, spread: &Spread<'_>) -> Stakes {
         let of_nodes = |stake: fn(NodeName) -> Stake, state| stakes_of_nodes(spread, stake, state);
-        let of_all = |stake: fn(NodeName) -> Stake| {
-            let nodes = self.world.enrolled();
-            Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
-        };
         let only = |stake, state| Stakes::from([(stake, state)]);
         let by_severity = broken_if(spread.found.severity == Severity::Critical);
 
@@ -89,25 +86,12 @@ impl Health<'_> {
             }
             Kind::Qdevice(_) => only(Stake::SpareVote, State::Degraded),
 
-            // These have ended. Only a crash without an explanation can come again during the work.
-            Kind::Host(HostFault::Unreliable(entries)) if !entries.iter().any(is_crash) => {
-                Stakes::new()
-            }
-            Kind::Host(HostFault::Fails { .. } | HostFault::Unreliable(_)) => {
-                of_nodes(Stake::Machine, State::Degraded)
-            }
-            Kind::Host(HostFault::Overloaded(_)) => of_nodes(Stake::Regrouping, State::Degraded),
-            Kind::Host(HostFault::Unstable { all, .. }) => {
-                let nodes = all.iter().map(|distress| distress.node.clone());
-                Stakes::from_iter(nodes.map(|name| (Stake::Regrouping(name), State::Degraded)))
-            }
             // Corosync repeats its messages for the whole ring.
             Kind::Knet(fault) if let KnetTrouble::Retransmits(_) = fault.trouble => {
-                of_all(Stake::Regrouping)
+                stakes_of_all(&self.world, Stake::Regrouping)
             }
 
-            // A corosync that starts reads its file, while its peers keep their running configuration.
-            Kind::Host(HostFault::Drifted(_)) => of_all(Stake::Rejoin),
+            Kind::Host(fault) => host_stakes(fault, spread, &self.world),
             Kind::Rejoin(fault) => of_nodes(Stake::Rejoin, broken_if(fault.is_certain)),
             Kind::Boot(fault) => boot_stakes(fault, spread),
 
@@ -138,7 +122,6 @@ impl Health<'_> {
             Kind::Ha(_)
             | Kind::Ceph(_)
             | Kind::Presence(_)
-            | Kind::Host(_)
             | Kind::Start(_)
             | Kind::Replication(_)
             | Kind::Own(_) => Stakes::new(),
@@ -255,6 +238,34 @@ fn stakes_of_nodes(spread: &Spread<'_>, stake: fn(NodeName) -> Stake, state: Sta
     let nodes = spread.fault.at.node().into_iter();
     let nodes = nodes.chain(&spread.found.nodes);
     nodes.map(|name| (stake(name.clone()), state)).collect()
+}
+
+fn stakes_of_all(world: &World<'_>, stake: fn(NodeName) -> Stake) -> Stakes {
+    let nodes = world.enrolled();
+    Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
+}
+
+fn host_stakes(fault: &HostFault, spread: &Spread<'_>, world: &World<'_>) -> Stakes {
+    match fault {
+        // These have ended. Only a crash without an explanation can come again during the work.
+        HostFault::Unreliable(entries) if !entries.iter().any(is_crash) => Stakes::new(),
+        HostFault::Fails { .. } | HostFault::Unreliable(_) => {
+            stakes_of_nodes(spread, Stake::Machine, State::Degraded)
+        }
+        HostFault::Overloaded(_) => stakes_of_nodes(spread, Stake::Regrouping, State::Degraded),
+        HostFault::Unstable { all, .. } => {
+            let nodes = all.iter().map(|distress| distress.node.clone());
+            Stakes::from_iter(nodes.map(|name| (Stake::Regrouping(name), State::Degraded)))
+        }
+        // A corosync that starts reads its file, while its peers keep their running configuration.
+        HostFault::Drifted(_) => stakes_of_all(world, Stake::Rejoin),
+        // The proofs of a GO cover what these do to work.
+        HostFault::Unsynchronised(_)
+        | HostFault::Expires(_)
+        | HostFault::Disagreement { .. }
+        | HostFault::Skewed { .. }
+        | HostFault::CollectorSkewed { .. } => Stakes::new(),
+    }
 }
 
 fn is_crash(entry: &RecordEntry) -> bool {
