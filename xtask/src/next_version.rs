@@ -18,8 +18,8 @@ const EDITS: &[(&str, &str, &str)] = &[
     ("Cargo.toml", VERSION, "\nversion = \"99.0.0\""),
     (
         "crates/alerts/src/problem/mod.rs",
-        "pub said: ProblemDetails,",
-        r#"#[serde(rename = "details")] pub said: ProblemDetails,"#,
+        "#[serde(rename = \"said\")]\n    pub details: ProblemDetails,",
+        "pub details: ProblemDetails,",
     ),
     (
         "crates/judge/src/maintenance/record/mod.rs",

@@ -6,7 +6,7 @@
 //! verdict on what the upgrade has installed.
 
 mod evacuate;
-mod patience;
+mod retry;
 mod update;
 
 use std::cell::RefCell;
@@ -36,7 +36,7 @@ use crate::command::maintenance::run::{
 };
 use crate::render::terminal;
 use crate::{exit, outcome, ssh};
-use patience::Patience;
+use retry::Retry;
 
 const PLACEHOLDER: &str = "{node}";
 /// The exit code if only the collector's node is left.
@@ -468,7 +468,7 @@ impl<'a> Runner<'a> {
             self.ensure_pending(number, node)?;
             Ok(obstacle)
         };
-        Patience::new(self.options.wait_s).run(obstacle, begin)
+        Retry::new(self.options.wait_s).run(obstacle, begin)
     }
 
     /// Stops the run unless `node` is still pending in the rollout `number`. Another operator can

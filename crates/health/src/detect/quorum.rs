@@ -17,7 +17,7 @@ use crate::cluster::witness::has_quorum;
 use crate::cluster::{ConnectionState, FreshNode, witness};
 use crate::element::Element;
 use crate::fault::{
-    COROSYNC_RESTARTS_MS, ExitReason, Fault, Kind, LossExtent, Partition, QuorumFault, QuorumLoss,
+    COROSYNC_RESTARTS_MS, ExitReason, Fault, Kind, LossScope, Partition, QuorumFault, QuorumLoss,
 };
 use crate::world::delay::Delay;
 use crate::world::knet::NodePair;
@@ -114,11 +114,11 @@ fn losses(world: &World<'_>) -> Vec<Fault> {
     let mut down = Vec::from_iter(listed.map(|(_, name)| name));
     down.retain(|name| world.presence(name).liveness == Liveness::Down);
 
-    let (extent, delay) = (
-        LossExtent::Cluster { down },
+    let (scope, delay) = (
+        LossScope::Cluster { down },
         cluster_delay(world, &reporters),
     );
-    vec![loss(world, Element::Cluster, extent, partitions, delay)]
+    vec![loss(world, Element::Cluster, scope, partitions, delay)]
 }
 
 /// Returns the partitions that have no quorum or a forced one, each with the nodes that report it.
@@ -166,11 +166,11 @@ fn minority(
     };
 
     let at = Element::Node(reporters.first()?.clone());
-    let extent = LossExtent::Partition {
+    let scope = LossScope::Partition {
         unknown: unknown.to_vec(),
     };
     let partitions = Partitions::from([(partition.clone(), reporters.clone())]);
-    Some(loss(world, at, extent, partitions, delay))
+    Some(loss(world, at, scope, partitions, delay))
 }
 
 /// Returns a fault if corosync has ended on the last nodes that could report the loss of quorum.
@@ -195,15 +195,15 @@ fn last_corosync_ended(world: &World<'_>) -> Option<Fault> {
         _ => Element::Cluster,
     };
 
-    let extent = LossExtent::Stopped { is_everywhere };
-    let fault = loss(world, at, extent, Partitions::new(), delay);
+    let scope = LossScope::Stopped { is_everywhere };
+    let fault = loss(world, at, scope, Partitions::new(), delay);
     Some(fault.seen_by(stopped.iter().map(|node| node.name()), Family::Corosync))
 }
 
 fn loss(
     world: &World<'_>,
     at: Element,
-    extent: LossExtent,
+    scope: LossScope,
     partitions: Partitions,
     delay: Delay,
 ) -> Fault {
@@ -221,7 +221,7 @@ fn loss(
     let stopped = Vec::from_iter(world.nodes.iter().filter(|node| lacks_corosync(node)));
     let loss = QuorumLoss {
         lacks_qdevice,
-        extent,
+        scope,
         partitions,
         forced,
         cuts: Vec::new(),

@@ -173,7 +173,7 @@ impl BootFault {
         Profile::new(rule, seen, Latent, delay)
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         match self {
             Self::Mounts { mount_points, .. } => count(mount_points.len()),
             Self::Changed(all) => all.iter().map(BootChange::id).collect(),

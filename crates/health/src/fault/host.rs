@@ -126,7 +126,7 @@ impl HostFault {
         }
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         match self {
             Self::Fails { first, .. } => vec![first.kind as u32],
             // An acceptance covers the past, and ends with the next mishap.

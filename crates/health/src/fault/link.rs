@@ -203,7 +203,7 @@ impl LinkFault {
         }
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         match self {
             Self::Slow { mbps, .. } => vec![*mbps],
             Self::LacksPorts(ports) if ports.refused.is_empty() => count(ports.working),

@@ -275,15 +275,15 @@ impl Fault {
 
     /// Returns the numbers that tell two faults of one element apart. An accepted fault warns again
     /// when they change.
-    pub(crate) fn extent(&self) -> Vec<u32> {
+    pub(crate) fn magnitudes(&self) -> Vec<u32> {
         match &self.kind {
-            Kind::Link(fault) => fault.extent(),
-            Kind::Network(fault) => fault.extent(),
-            Kind::Path(fault) => fault.extent(),
+            Kind::Link(fault) => fault.magnitudes(),
+            Kind::Network(fault) => fault.magnitudes(),
+            Kind::Path(fault) => fault.magnitudes(),
             Kind::Card(fault) => count(fault.cards.len()),
-            Kind::Knet(fault) => fault.extent(),
-            Kind::Host(fault) => fault.extent(),
-            Kind::Boot(fault) => fault.extent(),
+            Kind::Knet(fault) => fault.magnitudes(),
+            Kind::Host(fault) => fault.magnitudes(),
+            Kind::Boot(fault) => fault.magnitudes(),
             Kind::Setting(_)
             | Kind::Loop(_)
             | Kind::Storage(_)
@@ -302,7 +302,7 @@ impl Fault {
     }
 }
 
-/// Returns the extent of a fault that grows with a number of things.
+/// Returns the magnitudes of a fault that grows with a number of things.
 fn count(things: usize) -> Vec<u32> {
     Vec::from_iter(u32::try_from(things))
 }

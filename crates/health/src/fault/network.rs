@@ -85,7 +85,7 @@ impl NetworkFault {
         }
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         match self {
             Self::Switch(switch) => count(switch.ports.len()),
             Self::Vlans(vlans) => VlanSet::from_iter(vlans.lacked.iter().map(|(_, vlan)| *vlan))

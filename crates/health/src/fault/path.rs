@@ -218,7 +218,7 @@ impl PathFault {
         }
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         let vlans = VlanSet::from_iter(self.place.ends.keys().filter_map(|end| end.vlan));
         let mut values = Vec::from_iter(vlans.bounds());
         if let Trouble::Narrow(bytes) = self.trouble {
@@ -277,7 +277,7 @@ impl KnetFault {
         Profile::new(rule, seen, Drops, self.delay)
     }
 
-    pub(super) fn extent(&self) -> Vec<u32> {
+    pub(super) fn magnitudes(&self) -> Vec<u32> {
         match self.trouble {
             KnetTrouble::Narrow { passes, allowed } => vec![passes, allowed],
             KnetTrouble::Down { .. }

@@ -41,7 +41,7 @@ pub enum QuorumFault {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumLoss {
-    pub extent: LossExtent,
+    pub scope: LossScope,
     /// The partitions without quorum, each with the nodes that report it.
     pub partitions: BTreeMap<Partition, Vec<NodeName>>,
     /// Those of these nodes whose quorum does not count, because `pvecm expected` forced it.
@@ -58,7 +58,7 @@ pub struct QuorumLoss {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LossExtent {
+pub enum LossScope {
     /// One partition has no quorum, but the rest of the cluster may have.
     Partition {
         /// The nodes whose corosync does not answer, if no other one reports quorum.

@@ -7,7 +7,7 @@ use facts::text::counted;
 
 use super::presence::COROSYNC_LOG;
 use super::{Loss, Words, path};
-use crate::fault::{LossExtent, QuorumFault, QuorumLoss};
+use crate::fault::{LossScope, QuorumFault, QuorumLoss};
 
 pub(super) const NO_QUORUM: &str = "the cluster has no quorum";
 pub(super) const NO_FORCED_QUORUM: &str = "Do not run `pvecm expected`: it can destroy data.";
@@ -59,21 +59,21 @@ fn describe_split(halves: &[(NodeName, usize); 2]) -> Words {
 
 fn describe_loss(loss: &QuorumLoss) -> Words {
     let reporters = Vec::from_iter(loss.reporters());
-    let harm = match &loss.extent {
-        LossExtent::Partition { .. } => lack_quorum(&reporters),
-        LossExtent::Stopped {
+    let harm = match &loss.scope {
+        LossScope::Partition { .. } => lack_quorum(&reporters),
+        LossScope::Stopped {
             is_everywhere: false,
         } => format!("there is no quorum on {}", listed(&loss.stopped)),
-        LossExtent::Cluster { .. } | LossExtent::Stopped { .. } => NO_QUORUM.to_owned(),
+        LossScope::Cluster { .. } | LossScope::Stopped { .. } => NO_QUORUM.to_owned(),
     };
 
     let mut words = describe_cause(loss)
         .harm(Loss::Quorum, harm)
         .caution(NO_FORCED_QUORUM);
-    match &loss.extent {
-        LossExtent::Partition { .. } => {}
-        LossExtent::Cluster { .. } => words = words.in_short(lack_quorum(&reporters)),
-        LossExtent::Stopped { .. } => words = words.seen("corosync does not run"),
+    match &loss.scope {
+        LossScope::Partition { .. } => {}
+        LossScope::Cluster { .. } => words = words.in_short(lack_quorum(&reporters)),
+        LossScope::Stopped { .. } => words = words.seen("corosync does not run"),
     }
 
     words = words.quoting(loss.exit_reason.as_ref());
@@ -99,7 +99,7 @@ fn describe_cause(loss: &QuorumLoss) -> Words {
         };
     }
 
-    if let LossExtent::Cluster { down } = &loss.extent
+    if let LossScope::Cluster { down } = &loss.scope
         && !down.is_empty()
     {
         let (names, is) = (listed(down), if down.len() == 1 { "is" } else { "are" });
@@ -112,7 +112,7 @@ fn describe_cause(loss: &QuorumLoss) -> Words {
             .look(format!("Check power and cables of {names}."));
     }
 
-    if let LossExtent::Partition { unknown } = &loss.extent
+    if let LossScope::Partition { unknown } = &loss.scope
         && let Some(first) = unknown.first()
     {
         return Words::new(format!("corosync does not answer on {}", listed(unknown)))

@@ -10,12 +10,12 @@ use crate::command::maintenance::run::print_status;
 /// Each verdict makes the nodes ask Ceph and test their logins.
 const ASK_EVERY: Duration = Duration::from_secs(20);
 
-pub(super) struct Patience {
+pub(super) struct Retry {
     until: Instant,
     pause: Duration,
 }
 
-impl Patience {
+impl Retry {
     pub(super) fn new(wait_s: u32) -> Self {
         Self {
             until: Instant::now() + Duration::from_secs(wait_s.into()),
@@ -59,9 +59,9 @@ mod tests {
 
     /// Returns whether the step succeeds, and how often it is begun. Only the first attempt fails.
     fn attempts(wait_s: u32, obstacles: usize, mut failure: Option<Stop>) -> (bool, usize) {
-        let patience = Patience {
+        let retry = Retry {
             pause: Duration::ZERO,
-            ..Patience::new(wait_s)
+            ..Retry::new(wait_s)
         };
         let mut obstacles = std::iter::repeat_n("slow link".to_owned(), obstacles);
         let mut count = 0;
@@ -70,7 +70,7 @@ mod tests {
             failure.take().map_or(Ok(()), Err)
         };
 
-        let result = patience.run(|| Ok(obstacles.next()), begin);
+        let result = retry.run(|| Ok(obstacles.next()), begin);
         assert!(wait_s == 0 || obstacles.next().is_none());
         (result.is_ok(), count)
     }

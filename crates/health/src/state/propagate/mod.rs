@@ -221,7 +221,7 @@ impl Health<'_> {
             profile,
             found: Finding {
                 delay: profile.delay,
-                values: fault.extent(),
+                values: fault.magnitudes(),
                 can_be_spike: profile.seen == Seen::Spike,
                 is_plain_outage: profile.seen == Seen::Outage,
                 last_event_ms: fault.last_event_ms,

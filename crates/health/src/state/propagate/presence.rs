@@ -185,9 +185,9 @@ impl Health<'_> {
         }
 
         spread.resets = world.resets(world.cluster.nodes.keys());
-        match loss.extent {
+        match loss.scope {
             // Its silent members have lost quorum too.
-            LossExtent::Partition { .. } => {
+            LossScope::Partition { .. } => {
                 spread.resets = world.resets(loss.reporters());
                 spread.affect(loss.reporters());
                 members.retain(|name| !world.presence(name).reports());
@@ -199,7 +199,7 @@ impl Health<'_> {
                     .extend(members.into_iter().map(Element::Node));
             }
             // The absence of the silent nodes is why the others have no quorum.
-            LossExtent::Cluster { ref down } => {
+            LossScope::Cluster { ref down } => {
                 spread
                     .found
                     .suspects
@@ -210,7 +210,7 @@ impl Health<'_> {
                     }
                 }
             }
-            LossExtent::Stopped { .. } => {
+            LossScope::Stopped { .. } => {
                 spread.show_at(loss.stopped.iter().cloned().map(Element::Node));
             }
         }
