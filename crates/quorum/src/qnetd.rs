@@ -121,8 +121,7 @@ fn ffsplit_votes_for(
 }
 
 /// Whether lms votes for `part`: it is the largest partition, or wins the tie among the largest
-/// (`do_lms_algorithm`). If a node id breaks the tie, qnetd gives the vote only to that node. That
-/// looks unintended, so we give it to the whole partition.
+/// (`do_lms_algorithm`).
 fn lms_votes_for(
     tie_breaker: TieBreaker,
     part: &BTreeSet<NodeId>,
@@ -132,6 +131,11 @@ fn lms_votes_for(
     let largest_other = others.map(BTreeSet::len).max().unwrap_or(0);
     if part.len() != largest_other {
         return part.len() > largest_other;
+    }
+
+    // qnetd then gives the vote to the named node alone, and not to its partners.
+    if matches!(tie_breaker, TieBreaker::Node(_)) && part.len() > 1 {
+        return false;
     }
 
     // Unlike ffsplit, lms picks the tie-breaker among the connected nodes.
@@ -228,5 +232,6 @@ mod tests {
         check(Algorithm::Lms, Lowest, &[&[2], &[3]], 5, &[2]);
         check(Algorithm::Lms, Highest, &[&[2], &[3]], 5, &[3]);
         check(Algorithm::Lms, Node(3), &[&[2], &[3]], 5, &[3]);
+        check(Algorithm::Lms, Node(3), &[&[1, 2], &[3, 4]], 5, &[]);
     }
 }
