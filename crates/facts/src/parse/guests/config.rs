@@ -198,10 +198,11 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
         config.pending = (next != config).then(|| Box::new(next));
     }
 
+    // A snapshot's memory is a volume too (`foreach_volid` in PVE/QemuServer.pm, qemu-server 9.2.26).
     for entry in sections
         .snapshots
         .iter()
-        .filter(|entry| is_disk_key(entry.key))
+        .filter(|entry| is_disk_key(entry.key) || entry.key == "vmstate")
     {
         let disk = parse_disk(entry.key, entry.value, kind);
         if !config.snapshot_disks.contains(&disk) {

@@ -133,14 +133,14 @@ fn tells_special_disks_from_ordinary_ones() {
 }
 
 #[test]
-fn snapshots_contribute_only_their_disks() {
+fn snapshots_contribute_only_their_volumes() {
     let config = machine(
         "memory: 1\n[PENDING]\nscsi1: a:vm-1-disk-1\n[special:cloudinit]\nide2: b:x\n\
-         [one]\nmemory: 2\nscsi0: c:vm-1-disk-0\n[two]\nscsi0: c:vm-1-disk-0\n",
+         [one]\nmemory: 2\nscsi0: c:vm-1-disk-0\n[two]\nscsi0: c:vm-1-disk-0\nvmstate: d:vm-1-state-two\n",
     );
     assert_eq!((config.memory_mib, config.disks.len()), (Some(1), 0));
     let storages = config.snapshot_disks.iter().map(|it| it.storage.as_deref());
-    assert_eq!(Vec::from_iter(storages), [Some("c")]);
+    assert_eq!(Vec::from_iter(storages), [Some("c"), Some("d")]);
 }
 
 #[test]

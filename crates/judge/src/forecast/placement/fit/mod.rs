@@ -8,8 +8,8 @@
 //!
 //! The sources are PVE/QemuMigrate.pm and PVE/QemuServer.pm in qemu-server 9.2.26, and
 //! PVE/LXC/Migrate.pm in pve-container 6.1.30. The options are those that HA passes (`migrate` in
-//! PVE/HA/Resources/PVEVM.pm, pve-ha-manager 5.2.8). Not followed: two names for one volume, the
-//! storage of a snapshot's memory, and the destination's own parsing of the configuration.
+//! PVE/HA/Resources/PVEVM.pm, pve-ha-manager 5.2.8). Not followed: two names for one volume, and
+//! the destination's own parsing of the configuration.
 
 mod cards;
 mod machine;
