@@ -255,7 +255,7 @@ impl<'a> FreshNode<'a> {
     }
 
     /// Returns the address that the node's name resolves to, at which Proxmox VE reaches it.
-    pub fn management_address(&self) -> Option<std::net::IpAddr> {
+    pub fn management_address(&self) -> Option<core::net::IpAddr> {
         let mut members = self.members()?.nodes.iter();
         members.find(|member| member.name == *self.name())?.ip
     }
