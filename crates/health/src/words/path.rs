@@ -54,7 +54,19 @@ pub(super) fn describe(world: &World<'_>, fault: &PathFault) -> Words {
             guests_cut_off(fault),
             "broadcasts of the guests' network are lost",
         ),
-        _ => (failed_tests(fault), "test packets are lost"),
+        (Trouble::Unreachable | Trouble::NoGateway(_), None)
+        | (
+            Trouble::Mute
+            | Trouble::LacksVlans
+            | Trouble::LacksUntagged
+            | Trouble::Lossy
+            | Trouble::BlindBond
+            | Trouble::Narrow(_)
+            | Trouble::Detour(_)
+            | Trouble::Tunnels
+            | Trouble::ServerLost,
+            _,
+        ) => (failed_tests(fault), "test packets are lost"),
     };
 
     let family = fault.trouble.family();

@@ -188,7 +188,12 @@ impl<'a> Onset<'a> {
                 Daemon::Corosync | Daemon::Pmxcfs | Daemon::HaLrm | Daemon::WatchdogMux,
             ) => age <= PAUSE,
             // Nodes run for weeks with the other faults.
-            _ => false,
+            LoggedFault::Host(_)
+            | LoggedFault::DaemonFailed(_)
+            | LoggedFault::BondDown
+            | LoggedFault::HaLoopSlow
+            | LoggedFault::WatchdogNear
+            | LoggedFault::TokenLost => false,
         };
         fits.then(|| Kind::LoggedFault(fault.clone()))
     }
