@@ -8,7 +8,7 @@ use facts::network::bridge::fnv1a;
 use facts::report::Family;
 use facts::system::boot::{ChangedFile, FileSystem};
 
-use super::{Effect::*, Profile, Seen::*, Step, count};
+use super::{Effect::*, Properties, Seen::*, Step, count};
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
 use crate::world::delay::Delay;
@@ -141,7 +141,7 @@ impl BootForecast {
 }
 
 impl BootFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (rule, seen, delay) = match self {
             Self::Files { reasons, .. }
                 if reasons.iter().all(|(it, _)| *it == Family::Packages) =>
@@ -170,7 +170,7 @@ impl BootFault {
                 }
             }
         };
-        Profile::new(rule, seen, Latent, delay)
+        Properties::new(rule, seen, Latent, delay)
     }
 
     pub(super) fn magnitudes(&self) -> Vec<u32> {

@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::network::filters::FilterTool;
 use facts::network::guest_ports::{Attachment, GuestPort};
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
 use crate::world::delay::Delay;
@@ -58,7 +58,7 @@ pub struct GuestCard {
 }
 
 impl CardFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let is_gone = |card: &GuestCard| card.port.attachment == Attachment::Gone;
         let (rule, effect, delay) = match self.trouble {
             // A container loses its card some time before it has stopped.
@@ -77,6 +77,6 @@ impl CardFault {
             } => (GUEST_UNANSWERED, Minor, Delay::LASTING),
             CardTrouble::Unanswered { .. } => (GUEST_UNANSWERED, Harmless, Delay::LASTING),
         };
-        Profile::new(rule, Cause, effect, delay)
+        Properties::new(rule, Cause, effect, delay)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::world::ceph::RETURNS_MS;
@@ -70,7 +70,7 @@ pub struct Complaint {
 }
 
 impl CephFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let restarts = Delay::timer(RESTARTS_MS);
         let (rule, delay) = match self {
             Self::DaemonsDown(down) if down.is_announced => {
@@ -86,10 +86,10 @@ impl CephFault {
             Self::Complains { .. } if self.stops_io() => (CEPH_ERROR, Delay::SPREAD),
             Self::Complains { is_error: true, .. } => (CEPH_ERROR, restarts),
             // Ceph warns during each recovery, and `ceph health` is the place for that.
-            Self::Complains { .. } => return Profile::new(None, Cause, Minor, restarts),
+            Self::Complains { .. } => return Properties::new(None, Cause, Minor, restarts),
         };
         let effect = if self.stops_io() { Breaks } else { Impairs };
-        Profile::new(rule, Cause, effect, delay)
+        Properties::new(rule, Cause, effect, delay)
     }
 
     /// Whether the disks of guests hang.

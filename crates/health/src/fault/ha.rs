@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::element::guest::Guest;
 use crate::world::delay::Delay;
 
@@ -65,18 +65,18 @@ pub enum Stuck {
 }
 
 impl HaFault {
-    pub(super) fn profile(&self) -> Profile {
-        let read = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
+    pub(super) fn properties(&self) -> Properties {
+        let read = |rule, effect| Properties::new(rule, Cause, effect, Delay::CONFIRM);
         match self {
             Self::NoMaster => {
                 let delay = Delay::timer(TAKEN_OVER_WITHIN_MS);
-                Profile::new(HA_NO_MASTER, Cause, Breaks, delay)
+                Properties::new(HA_NO_MASTER, Cause, Breaks, delay)
             }
             Self::Disarmed => read(Some(HA_DISARMED), Impairs),
             Self::LongMaintenance { .. } => read(Some(HA_MAINTENANCE_LASTING), Latent),
             Self::Migration(MigrationFault::Fails { .. }) => read(Some(MIGRATION_FAILING), Latent),
             Self::Migration(MigrationFault::NotStarted(_)) => {
-                Profile::new(MIGRATION_FAILING, Hint, Latent, Delay::LASTING)
+                Properties::new(MIGRATION_FAILING, Hint, Latent, Delay::LASTING)
             }
             Self::SeenStalled { .. } => read(None, Harmless),
             Self::Service { state, .. } => match state {

@@ -3,7 +3,7 @@
 use facts::journal::{Certainty, Meaning, RecordEntry, Symptom};
 use facts::name::NodeName;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::cluster::witness::Topic;
 use crate::world::ceph::RETURNS_MS;
 use crate::world::delay::Delay;
@@ -95,9 +95,9 @@ pub enum Difference {
 }
 
 impl HostFault {
-    pub(super) fn profile(&self) -> Profile {
-        let read = |rule, effect, delay| Profile::new(rule, Cause, effect, delay);
-        let hint = |rule, delay| Profile::new(rule, Hint, Latent, delay);
+    pub(super) fn properties(&self) -> Properties {
+        let read = |rule, effect, delay| Properties::new(rule, Cause, effect, delay);
+        let hint = |rule, delay| Properties::new(rule, Hint, Latent, delay);
         match self {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.
             Self::Fails { first, .. } if first.certainty == Certainty::Certain => {

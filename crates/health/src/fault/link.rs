@@ -3,7 +3,7 @@
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
-use super::{Effect::*, Profile, Seen::*, count};
+use super::{Effect::*, Properties, Seen::*, count};
 use crate::element::Element;
 use crate::topology::PortFailure;
 use crate::world::delay::Delay;
@@ -153,20 +153,20 @@ pub enum LacpWait {
 }
 
 impl LinkFault {
-    pub(super) fn profile(&self, at: &Element) -> Profile {
-        let port = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
+    pub(super) fn properties(&self, at: &Element) -> Properties {
+        let port = |rule, effect| Properties::new(rule, Cause, effect, Delay::CONFIRM);
         // The port has its link, and the switch does not let the bond use it.
-        let refused = |rule, effect, delay| Profile::new(rule, Symptom, effect, delay);
+        let refused = |rule, effect, delay| Properties::new(rule, Symptom, effect, delay);
         let cut = Cuts(PortFailure::NoCarrier);
 
         match self {
-            Self::NoLink { outage: None, .. } => Profile::new(None, Outage, cut, Delay::CONFIRM),
+            Self::NoLink { outage: None, .. } => Properties::new(None, Outage, cut, Delay::CONFIRM),
             Self::NoLink {
                 outage: Some(it), ..
             } => {
                 // The first end of a cable stands for both.
                 let is_first = it.other_end.as_ref().is_none_or(|other| at <= other);
-                Profile::new(is_first.then_some(PORT_DOWN), Outage, cut, it.delay)
+                Properties::new(is_first.then_some(PORT_DOWN), Outage, cut, it.delay)
             }
             Self::LacksPorts(count) => {
                 let delay = match count.refused.is_empty() {
@@ -174,8 +174,8 @@ impl LinkFault {
                     false => Delay::SPREAD,
                 };
                 match count.is_enough() {
-                    true => Profile::new(BOND_DEGRADED, Outage, Impairs, delay),
-                    false => Profile::new(BOND_DOWN, Outage, cut, delay),
+                    true => Properties::new(BOND_DEGRADED, Outage, Impairs, delay),
+                    false => Properties::new(BOND_DOWN, Outage, cut, delay),
                 }
             }
             // This is no plain outage: the port keeps its link, so its bond can use it again at any time.
@@ -190,13 +190,13 @@ impl LinkFault {
             Self::Errors(errors) if errors.are_rare => port(LINK_ERRORS, Harmless),
             Self::HalfDuplex | Self::Errors(_) | Self::Overflows { .. } => port(LINK_ERRORS, Drops),
             Self::Slow { .. } => port(LINK_SLOW, Impairs),
-            Self::Unmonitored => Profile::new(BOND_NO_MONITORING, Hint, Latent, Delay::CONFIRM),
+            Self::Unmonitored => Properties::new(BOND_NO_MONITORING, Hint, Latent, Delay::CONFIRM),
             Self::PortUnanswered(wait) => refused(BOND_NO_LACP_PARTNER, Breaks, wait.delay()),
             Self::BondUnanswered { wait, .. } => {
                 refused(BOND_NO_LACP_PARTNER, Impairs, wait.delay())
             }
             Self::LacpSplit { .. } => refused(BOND_LACP_MISMATCH, Impairs, Delay::CONFIRM),
-            Self::Churned { .. } => Profile {
+            Self::Churned { .. } => Properties {
                 waited_ms: CHURN_MS,
                 ..refused(BOND_LACP_MISMATCH, Breaks, Delay::CONFIRM)
             },

@@ -173,7 +173,7 @@ pub(crate) enum Seen {
 
 /// The decisions that each kind of fault states beside its definition.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Profile {
+pub(crate) struct Properties {
     /// The name under which it is reported. `None` if it only shows as a state.
     pub(crate) rule: Option<RuleId>,
     pub(crate) seen: Seen,
@@ -184,7 +184,7 @@ pub(crate) struct Profile {
     pub(crate) waited_ms: u64,
 }
 
-impl Profile {
+impl Properties {
     fn new(rule: impl Into<Option<RuleId>>, seen: Seen, effect: Effect, delay: Delay) -> Self {
         Self {
             rule: rule.into(),
@@ -244,32 +244,32 @@ impl Fault {
         self
     }
 
-    pub(crate) fn profile(&self) -> Profile {
+    pub(crate) fn properties(&self) -> Properties {
         match &self.kind {
-            Kind::Link(fault) => fault.profile(&self.at),
-            Kind::Setting(fault) => fault.profile(),
-            Kind::Network(fault) => fault.profile(),
-            Kind::Path(fault) => fault.profile(),
-            Kind::Card(fault) => fault.profile(),
-            Kind::Knet(fault) => fault.profile(),
-            Kind::Loop(fault) => fault.profile(),
-            Kind::Storage(fault) => fault.profile(),
-            Kind::Ceph(fault) => fault.profile(),
-            Kind::Ha(fault) => fault.profile(),
-            Kind::Qdevice(fault) => fault.profile(),
-            Kind::Presence(fault) => fault.profile(),
-            Kind::Quorum(fault) => fault.profile(),
-            Kind::Watchdog(fault) => fault.profile(),
-            Kind::Host(fault) => fault.profile(),
-            Kind::Boot(fault) => fault.profile(),
-            Kind::Rejoin(fault) => fault.profile(),
-            Kind::Replication(fault) => fault.profile(),
-            Kind::Own(fault) => fault.profile(),
+            Kind::Link(fault) => fault.properties(&self.at),
+            Kind::Setting(fault) => fault.properties(),
+            Kind::Network(fault) => fault.properties(),
+            Kind::Path(fault) => fault.properties(),
+            Kind::Card(fault) => fault.properties(),
+            Kind::Knet(fault) => fault.properties(),
+            Kind::Loop(fault) => fault.properties(),
+            Kind::Storage(fault) => fault.properties(),
+            Kind::Ceph(fault) => fault.properties(),
+            Kind::Ha(fault) => fault.properties(),
+            Kind::Qdevice(fault) => fault.properties(),
+            Kind::Presence(fault) => fault.properties(),
+            Kind::Quorum(fault) => fault.properties(),
+            Kind::Watchdog(fault) => fault.properties(),
+            Kind::Host(fault) => fault.properties(),
+            Kind::Boot(fault) => fault.properties(),
+            Kind::Rejoin(fault) => fault.properties(),
+            Kind::Replication(fault) => fault.properties(),
+            Kind::Own(fault) => fault.properties(),
             // The node works, and a stopped guest has its state already. The other guests of the boot
             // are still being started.
-            Kind::Start(_) => Profile::new(GUEST_NOT_STARTED, Cause, Latent, Delay::LASTING),
+            Kind::Start(_) => Properties::new(GUEST_NOT_STARTED, Cause, Latent, Delay::LASTING),
             // The fault that explains it can need some time to show.
-            Kind::Unexplained => Profile::new(NEED_UNEXPLAINED, Symptom, Breaks, Delay::LASTING),
+            Kind::Unexplained => Properties::new(NEED_UNEXPLAINED, Symptom, Breaks, Delay::LASTING),
         }
     }
 

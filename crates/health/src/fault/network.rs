@@ -8,7 +8,7 @@ use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 use facts::network::bond::BondMode;
 use facts::system::agent::WorkingCard;
 
-use super::{Effect::*, Profile, Seen::*, count};
+use super::{Effect::*, Properties, Seen::*, count};
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
@@ -61,10 +61,10 @@ pub enum NetworkFault {
 }
 
 impl NetworkFault {
-    pub(super) fn profile(&self) -> Profile {
-        let impairs = |rule, seen, delay| Profile::new(rule, seen, Impairs, delay);
+    pub(super) fn properties(&self) -> Properties {
+        let impairs = |rule, seen, delay| Properties::new(rule, seen, Impairs, delay);
         match self {
-            Self::Switch(switch) => switch.profile(),
+            Self::Switch(switch) => switch.properties(),
             // Interfaces come and go for a moment while guests start and `ifreload` runs.
             Self::Vlans(vlans) if vlans.evidence.is_certain() => {
                 impairs(VLAN_MISSING, Cause, Delay::SPREAD)
@@ -117,7 +117,7 @@ pub struct SwitchFault {
 }
 
 impl SwitchFault {
-    fn profile(&self) -> Profile {
+    fn properties(&self) -> Properties {
         let (seen, effect, mut delay) = match self.symptom {
             SwitchSymptom::AllLinksLost => (Outage, Breaks, Delay::AT_ONCE),
             SwitchSymptom::MostLinksLost | SwitchSymptom::Unidentified => {
@@ -132,7 +132,7 @@ impl SwitchFault {
         if self.awaits_reports {
             delay = Delay::timer(CONNECT_MS);
         }
-        Profile::new(SWITCH_DOWN, seen, effect, delay)
+        Properties::new(SWITCH_DOWN, seen, effect, delay)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::cluster::{AgentRecord, FailingReceiver};
 use crate::world::delay::Delay;
 
@@ -56,7 +56,7 @@ pub enum OwnFault {
 }
 
 impl OwnFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (rule, effect, delay) = match self {
             Self::KeyCopied => (KEY_COPIED, Impairs, Delay::AT_ONCE),
             Self::Agent(_) | Self::Departed => (AGENT_PROBLEM, Minor, Delay::CONFIRM),
@@ -74,7 +74,7 @@ impl OwnFault {
             }
             Self::Panicked { .. } => (COLLECTOR_BUG, Breaks, Delay::CONFIRM),
         };
-        Profile::new(rule, Cause, effect, delay)
+        Properties::new(rule, Cause, effect, delay)
     }
 
     /// Whether a critical alert can be lost or forged.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Family;
 
-use super::{Effect::*, GUEST_CUT_OFF, MTU_MISMATCH, Profile, Rate, Seen::*, VLAN_MISSING};
+use super::{Effect::*, GUEST_CUT_OFF, MTU_MISMATCH, Properties, Rate, Seen::*, VLAN_MISSING};
 use crate::element::purpose::Purpose;
 use crate::element::vlan_set::VlanSet;
 use crate::topology::locate::Figures;
@@ -162,7 +162,7 @@ impl PathFault {
         }
     }
 
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (rule, delay) = match self.trouble {
             // The daemons find each other again after a restart.
             Trouble::Unrouted => (PATH_TEST_FAILED, Delay::LASTING),
@@ -195,7 +195,7 @@ impl PathFault {
         // A failed probe shows that a place loses something, not that all of it is broken. The
         // needs that it breaks have their own evidence.
         let effect = if self.is_needed { Drops } else { Harmless };
-        Profile::new(rule, seen, effect, delay)
+        Properties::new(rule, seen, effect, delay)
     }
 
     fn delay_of_tests(&self) -> Delay {
@@ -263,7 +263,7 @@ impl KnetTrouble {
 }
 
 impl KnetFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (rule, seen) = match self.trouble {
             KnetTrouble::Down { .. } if self.is_whole_network => (KNET_NETWORK_DOWN, Symptom),
             KnetTrouble::Down { .. } => (KNET_LINK_DOWN, Symptom),
@@ -274,7 +274,7 @@ impl KnetFault {
             KnetTrouble::Narrow { .. } => (MTU_MISMATCH, Spike),
             KnetTrouble::Retransmits(_) => (RETRANSMITS, Symptom),
         };
-        Profile::new(rule, seen, Drops, self.delay)
+        Properties::new(rule, seen, Drops, self.delay)
     }
 
     pub(super) fn magnitudes(&self) -> Vec<u32> {
@@ -312,7 +312,7 @@ impl LoopFault {
         self.has_loss || !self.cut_off.is_empty()
     }
 
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (seen, delay) = match self.sign {
             // The other nodes may be about to report the same loop.
             LoopSign::OwnFrames(_) if self.ports.len() == 1 => {
@@ -324,7 +324,7 @@ impl LoopFault {
             }
         };
         let effect = if self.does_harm() { Drops } else { Harmless };
-        Profile::new(BRIDGE_LOOP, seen, effect, delay)
+        Properties::new(BRIDGE_LOOP, seen, effect, delay)
     }
 
     /// The longest time that an agent takes to report a journal line.

@@ -6,7 +6,7 @@ use facts::report::Facts as _;
 use facts::system::power::ShutdownKind;
 use jiff::Timestamp;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::cluster::FreshNode;
 use crate::world::delay::Delay;
 use crate::world::membership::VoteMargin;
@@ -94,21 +94,21 @@ impl ExitReason {
 }
 
 impl PresenceFault {
-    pub(super) fn profile(&self) -> Profile {
-        let read = |rule, effect, delay| Profile::new(rule, Cause, effect, delay);
+    pub(super) fn properties(&self) -> Properties {
+        let read = |rule, effect, delay| Properties::new(rule, Cause, effect, delay);
         match self {
             Self::OutOfSight(_) => read(CLUSTER_OUT_OF_SIGHT, Impairs, Delay::SPREAD),
             Self::AgentSilent { .. } => read(NODE_SILENT, Impairs, Delay::CONFIRM),
             // Corosync drops the node within seconds, unless this was only a restart.
-            Self::Leaving { .. } => Profile::new(None, Cause, Breaks, Delay::CONFIRM),
+            Self::Leaving { .. } => Properties::new(None, Cause, Breaks, Delay::CONFIRM),
             Self::Left(absence) if absence.corosync == Some(CorosyncState::Ended) => {
                 read(NODE_LEFT, Breaks, absence.delay())
             }
-            Self::Left(absence) => Profile::new(NODE_LEFT, Symptom, Breaks, absence.delay()),
+            Self::Left(absence) => Properties::new(NODE_LEFT, Symptom, Breaks, absence.delay()),
             Self::ShutdownScheduled(_) => read(NODE_SHUTTING_DOWN, Harmless, Delay::CONFIRM),
             // The shutdown is certain, and the node will soon stop reporting.
             Self::ShuttingDown(_) => {
-                Profile::new(NODE_SHUTTING_DOWN, Hint, Harmless, Delay::AT_ONCE)
+                Properties::new(NODE_SHUTTING_DOWN, Hint, Harmless, Delay::AT_ONCE)
             }
             // The end of a long task can be reported before the progress that it made.
             Self::ShutdownHangs { .. } => read(NODE_SHUTDOWN_HANGS, Impairs, Delay::LASTING),

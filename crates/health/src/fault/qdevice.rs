@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::world::delay::Delay;
 
 crate::rules! {
@@ -24,13 +24,13 @@ pub struct QdeviceFault {
 }
 
 impl QdeviceFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let effect = match self.votes_for_others {
             true => Impairs,
             false => Breaks,
         };
         // If the QDevice fails with its host, its loss is noticed before the node's.
         let delay = Delay::SPREAD.after_timer(self.regrouping_ms);
-        Profile::new(QDEVICE_NOT_VOTING, Symptom, effect, delay)
+        Properties::new(QDEVICE_NOT_VOTING, Symptom, effect, delay)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use facts::name::NodeName;
 
-use super::{Effect::*, ExitReason, Profile, Seen::*};
+use super::{Effect::*, ExitReason, Properties, Seen::*};
 use crate::world::delay::Delay;
 use crate::world::place::Place;
 
@@ -85,7 +85,7 @@ impl QuorumLoss {
 }
 
 impl QuorumFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let (rule, seen, delay) = match self {
             Self::Lost(loss) if loss.stopped.is_empty() => (QUORUM_LOST, Symptom, loss.delay),
             Self::Lost(loss) => (QUORUM_LOST, Cause, loss.delay),
@@ -100,6 +100,6 @@ impl QuorumFault {
             Self::Lowered { .. } => (EXPECTED_LOWERED, Cause, Delay::CONFIRM),
             Self::Stuck(_) => (MEMBERSHIP_STUCK, Cause, Delay::CONFIRM),
         };
-        Profile::new(rule, seen, Breaks, delay)
+        Properties::new(rule, seen, Breaks, delay)
     }
 }

@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::world::delay::Delay;
 use facts::corosync::conf::{ConfCopy, KeyState};
 use facts::name::{LinkNumber, NodeName};
@@ -107,12 +107,12 @@ impl RejoinProblem {
 }
 
 impl RejoinFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let rule = match self.is_certain {
             true => WOULD_NOT_REJOIN,
             false => REJOIN_RISK,
         };
         // A changed file has to reach all nodes, and corosync has to reload it.
-        Profile::new(rule, Cause, Latent, Delay::SPREAD)
+        Properties::new(rule, Cause, Latent, Delay::SPREAD)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network::active_tests::Stop;
 
-use super::{Effect::*, Profile, Seen::*, VLAN_MISSING};
+use super::{Effect::*, Properties, Seen::*, VLAN_MISSING};
 use crate::element::purpose::Purpose;
 use crate::topology::Defect;
 use crate::topology::PortFailure;
@@ -59,18 +59,18 @@ pub struct LackedPorts {
 }
 
 impl SettingFault {
-    pub(super) fn profile(&self) -> Profile {
-        let read = |rule, effect| Profile::new(rule, Cause, effect, Delay::CONFIRM);
+    pub(super) fn properties(&self) -> Properties {
+        let read = |rule, effect| Properties::new(rule, Cause, effect, Delay::CONFIRM);
         match self {
             // If a path needs the interface, that path has a defect.
             Self::Missing(InterfaceKind::Other) => {
-                Profile::new(None, Cause, Breaks, Delay::CONFIRM)
+                Properties::new(None, Cause, Breaks, Delay::CONFIRM)
             }
             Self::Missing(InterfaceKind::Vlan) => read(VLAN_MISSING, Breaks),
             Self::Missing(InterfaceKind::Bridge) => read(BRIDGE_MISSING, Breaks),
             Self::LacksPorts(ports) if ports.has_uplink => read(BRIDGE_WITHOUT_PORT, Impairs),
             Self::LacksPorts(_) => read(BRIDGE_WITHOUT_PORT, Cuts(PortFailure::NoCarrier)),
-            Self::Defect(_) => Profile::new(PATH_BROKEN, Cause, Breaks, Delay::SPREAD),
+            Self::Defect(_) => Properties::new(PATH_BROKEN, Cause, Breaks, Delay::SPREAD),
             Self::Diverted { .. } => read(ROUTE_DIVERTED, Impairs),
             Self::Contradicted(_) => read(SWITCH_CONTRADICTED, Impairs),
             Self::ShutByTest => read(FRAME_TESTS_STOPPED, Interrupts),

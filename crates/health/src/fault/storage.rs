@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::proxmox::storage::ReplicationJob;
 
-use super::{Effect::*, Profile, Seen::*};
+use super::{Effect::*, Properties, Seen::*};
 use crate::element::guest::Guest;
 use crate::world::delay::Delay;
 
@@ -37,13 +37,13 @@ pub struct StorageOutage {
 }
 
 impl StorageFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         // A newly enabled storage has to become active.
         let delay = match self.outages.iter().any(|outage| outage.was_active) {
             true => Delay::SPREAD,
             false => Delay::LASTING,
         };
-        Profile::new(STORAGE_INACTIVE, Symptom, Breaks, delay)
+        Properties::new(STORAGE_INACTIVE, Symptom, Breaks, delay)
     }
 }
 
@@ -66,12 +66,12 @@ impl ReplicationFault {
             .collect()
     }
 
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         // After a long downtime, overdue jobs need a while to catch up.
         let delay = match self.keeps_failing() {
             true => Delay::CONFIRM,
             false => Delay::TREND,
         };
-        Profile::new(REPLICATION_FAILING, Cause, Latent, delay)
+        Properties::new(REPLICATION_FAILING, Cause, Latent, delay)
     }
 }

@@ -2,7 +2,7 @@
 
 use facts::report::read_error::{ReadError, ReadErrorKind};
 
-use super::{Effect::*, ExitReason, Profile, Seen::*};
+use super::{Effect::*, ExitReason, Properties, Seen::*};
 use crate::world::delay::Delay;
 use crate::world::reset::Reset;
 
@@ -60,7 +60,7 @@ pub enum Stall {
 }
 
 impl WatchdogFault {
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn properties(&self) -> Properties {
         let of_lrm = match self.has_just_returned {
             true => Delay::LASTING,
             false => Delay::CONFIRM,
@@ -81,6 +81,6 @@ impl WatchdogFault {
             Stall::Lrm { is_expected: true } => (None, of_lrm),
             Stall::Lrm { is_expected: false } => (Some(HA_LRM_SILENT), of_lrm),
         };
-        Profile::new(rule, Cause, Breaks, delay)
+        Properties::new(rule, Cause, Breaks, delay)
     }
 }

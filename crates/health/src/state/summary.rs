@@ -52,7 +52,7 @@ impl Health<'_> {
 
 /// Returns what a fault makes of a node, if it concerns that node.
 fn state_of(node: &NodeName, fault: &Fault, found: &Finding) -> Option<State> {
-    if fault.profile().seen == Seen::Hint {
+    if fault.properties().seen == Seen::Hint {
         return None;
     }
     if found.news.hurt.iter().any(|hurt| hurt.guest.node == *node) {

@@ -41,7 +41,7 @@ pub(super) fn ceph_storages(world: &World<'_>) -> impl Iterator<Item = Element> 
 
 /// Returns the elements whose state a fault lowers, and to which. Whatever rests on them follows.
 pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Marks {
-    let effect = fault.profile().effect;
+    let effect = fault.properties().effect;
     let state = effect.state();
     if state == State::Working {
         return Vec::new();

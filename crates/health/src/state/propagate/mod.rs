@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use super::{ExplainedBy, Finding, Health, State, Status};
 use crate::cluster::settings::{Setting, SettingChange};
 use crate::element::Element;
-use crate::fault::{Effect, Fault, Kind, LinkFault, OwnFault, Profile, Seen};
+use crate::fault::{Effect, Fault, Kind, LinkFault, OwnFault, Properties, Seen};
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
 use crate::world::World;
@@ -62,7 +62,7 @@ impl fmt::Display for Severity {
 /// A finding while it is worked out, with what only that work needs.
 struct Spread<'a> {
     fault: &'a Fault,
-    profile: Profile,
+    properties: Properties,
     found: Finding,
     /// The needs that it leaves without a path or a server.
     lost_needs: Vec<(&'a NodeName, &'a Need)>,
@@ -110,7 +110,7 @@ impl Found {
             }
 
             if let Some((node, port)) = fault.at.interface()
-                && fault.profile().effect == Effect::Cuts(PortFailure::NoTraffic)
+                && fault.properties().effect == Effect::Cuts(PortFailure::NoTraffic)
             {
                 found.mute_ports.fail(node, port, PortFailure::NoTraffic);
             }
@@ -151,12 +151,12 @@ impl Health<'_> {
     /// Returns the finding under which a fault is reported. `None` if it only shows as a state.
     pub fn reported_finding(&self, fault: &Fault) -> Option<Finding> {
         let spread = self.follow(fault);
-        let Profile {
+        let Properties {
             rule,
             seen,
             waited_ms,
             ..
-        } = spread.profile;
+        } = spread.properties;
         let rule = rule?;
 
         let suffering = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
@@ -215,15 +215,15 @@ impl Health<'_> {
     }
 
     fn follow<'h>(&'h self, fault: &'h Fault) -> Spread<'h> {
-        let profile = fault.profile();
+        let properties = fault.properties();
         let mut spread = Spread {
             fault,
-            profile,
+            properties,
             found: Finding {
-                delay: profile.delay,
+                delay: properties.delay,
                 values: fault.magnitudes(),
-                can_be_spike: profile.seen == Seen::Spike,
-                is_plain_outage: profile.seen == Seen::Outage,
+                can_be_spike: properties.seen == Seen::Spike,
+                is_plain_outage: properties.seen == Seen::Outage,
                 last_event_ms: fault.last_event_ms,
                 remembered: fault.remembered.iter().cloned().collect(),
                 ..Finding::new(Severity::Info, fault.at.clone(), "")
@@ -233,7 +233,7 @@ impl Health<'_> {
             together_with: BTreeSet::new(),
             resets: Vec::new(),
         };
-        let effect = profile.effect;
+        let effect = properties.effect;
         if effect.matters() {
             spread.found.severity = Severity::Warning;
         }
@@ -289,7 +289,7 @@ impl Health<'_> {
     pub(super) fn apply_faults(&self, element: &Element, status: &mut Status) {
         for (fault, state) in self.faults_on(element) {
             // The evidence of a broken element says more than its lost probes.
-            let adds_nothing = fault.profile().effect == Effect::Drops
+            let adds_nothing = fault.properties().effect == Effect::Drops
                 && (status.is_absent || status.state == State::Broken);
             if adds_nothing || matches!(fault.kind, Kind::Link(_)) {
                 continue;

@@ -345,7 +345,7 @@ impl Health<'_> {
             // A port's own errors or flaps are the cause, if it has any.
             troubled.retain(|port| {
                 self.faults_on(port).any(|(other, _)| {
-                    matches!(other.kind, Kind::Link(_)) && other.profile().effect.loses_frames()
+                    matches!(other.kind, Kind::Link(_)) && other.properties().effect.loses_frames()
                 })
             });
             if !troubled.is_empty() {

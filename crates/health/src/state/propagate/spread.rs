@@ -187,7 +187,7 @@ impl Health<'_> {
         }
         // A backup server can sleep between jobs.
         if spread.lost_needs.is_empty() {
-            spread.profile.rule = None;
+            spread.properties.rule = None;
             spread.found.severity = Severity::Info;
         }
 
