@@ -27,7 +27,8 @@ const SAME_TIME_MS: u64 = 60_000;
 /// Replaces `SAME_TIME_MS` for the loss of a node, and for the ports of one node. A second node
 /// that dies 20 s after the first needs its own alert (scenario `two-nodes-die`). So does a port
 /// that fails later than its neighbours (test
-/// `ports_of_a_node_are_one_problem_only_if_they_fail_together`).
+/// `ports_of_a_node_are_one_problem_only_if_they_fail_together`). The price: two nodes that die
+/// within this time for different reasons are one problem.
 const SAME_MOMENT_MS: u64 = 10_000;
 
 pub(super) struct Assigner<'a> {

@@ -10,7 +10,9 @@ use judge::finding::Finding;
 
 /// The limit of elements, and that of guests, which are stored with one finding.
 const MAX_TOUCHED: usize = 500;
-/// The limit of guests that are stored only by their number.
+/// The limit of guests that are stored only by their number. It bounds a stored row, and is above the
+/// 3,000 guests of the benchmarks. Beyond it, the past of the guests with the highest numbers omits the
+/// finding; alerts and verdicts do not use this list.
 const MAX_TROUBLED: usize = 5_000;
 
 /// The elements and guests that a finding has touched at any time. It only grows.

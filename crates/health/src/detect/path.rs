@@ -71,7 +71,7 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
         let (Kind::Link(kind), Some((node, port))) = (&fault.kind, fault.at.interface()) else {
             continue;
         };
-        let loses_frames = fault.profile().effect.loses_frames();
+        let loses_frames = fault.properties().effect.loses_frames();
         if loses_frames || matches!(kind, LinkFault::NoLink { .. }) {
             ports.insert((node.clone(), port.clone()));
         }

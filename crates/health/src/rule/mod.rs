@@ -12,7 +12,8 @@ pub use help_page::HelpPage;
 
 /// `quorate mute --accept` can turn the rule's warning into a note.
 pub const ACCEPTABLE: bool = true;
-/// No verdict depends on it, or it can get worse unnoticed, or it is about votes or a certain failure.
+/// The rule cannot be accepted: no verdict depends on it, or it can get worse unnoticed, or it
+/// is about votes or a certain failure.
 pub const BINDING: bool = false;
 
 /// Declares a constant for each row, and `RULES` with all of them. A row has the fields of a [`Rule`].

@@ -23,7 +23,8 @@ const REGROUPING_MS: u64 = 300_000;
 const KNET_HEADERS_BYTES: u32 = 200;
 /// The MTU that knet assumes for a path it has not measured yet, before subtracting its headers. No
 /// real IP path is this narrow. knet measures one path at a time, which can take minutes (test
-/// `ignores_overhead_manual_limit_and_unmeasured_path`).
+/// `ignores_overhead_manual_limit_and_unmeasured_path`). Corosync reports it without the headers, so
+/// as 469 with Proxmox VE's encryption. The price: a path that is really this narrow sends no alert.
 const UNMEASURED_BYTES: u32 = 522;
 
 /// For each connection, the value that each of its ends reports. Higher is worse.
