@@ -30,7 +30,7 @@ fn help_exits_0_except_on_commands_where_0_permits_a_reboot() {
         ("export --help", 0),
         ("maintenance --help", 0),
         ("maintenance end --help", 0),
-        ("maintenance --cluster begin list --help", 0),
+        ("maintenance --cluster begin --help", 0),
         ("help check", 0),
         ("help maintenance begin", 0),
         ("maintenance help begin", 0),
