@@ -55,6 +55,9 @@ impl AlertsService {
                 if !new.reason.is_empty() {
                     state = format!("{state} ({})", new.reason);
                 }
+                if new.accepts {
+                    state += ". Work that would cost a guest its network, or the cluster votes, still gets no GO";
+                }
                 ("mute", new.problem, state)
             }
             MuteRequest::End { problem } => ("unmute", *problem, "not muted any more".to_owned()),

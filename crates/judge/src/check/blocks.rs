@@ -87,6 +87,14 @@ pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
             reason.problem = problem.problem;
         }
         reason.news = tell(reason, problem.news.clone(), cause);
+        // Without this, an operator would think that the acceptance has not worked.
+        if reason.answer > Answer::Go && root.accepted_at(case.scene.now.unix_ms).is_some() {
+            let caution = format!(
+                "{} The problem is accepted, but this harm cannot be.",
+                reason.news.caution
+            );
+            caution.trim().clone_into(&mut reason.news.caution);
+        }
         let is_work = root.is_plan() || root.rule == MAINTENANCE_OVERDUE;
         reason.origin = match is_work && work.is_some() {
             true => Origin::Kind(ReasonKind::MaintenanceHeld),
