@@ -149,7 +149,7 @@ impl Problem {
             None if self.is_recovering() => {
                 "The fault is no longer seen. Wait: the problem closes once that is stable, usually after 30 s.".to_owned()
             }
-            None => "Not confirmed now: the fault is changing. Look again in a minute.".to_owned(),
+            None => "No longer seen like this, but not yet closed. Look again in a minute.".to_owned(),
         })
     }
 

@@ -150,10 +150,7 @@ pub(crate) enum ClientError {
     NoAddress { path: PathBuf },
     #[error("this machine cannot open connections")]
     Runtime(#[source] io::Error),
-    #[error(
-        "cannot reach the quorate-collector service: {}. Check the address, and run `systemctl status quorate-collector` on that machine",
-        describe_attempts(tried)
-    )]
+    #[error("{}", describe_unreachable(tried))]
     Unreachable { tried: Vec<AddressError> },
     #[error("the collector at {address} says: {}", terminal::escape(status.message()))]
     Refused { address: String, status: Status },
@@ -226,6 +223,20 @@ fn describe_attempts(tried: &[AddressError]) -> String {
         .map(|error| terminal::escape(&error_chain(error)))
         .collect();
     each.join("; ")
+}
+
+fn describe_unreachable(tried: &[AddressError]) -> String {
+    let attempts = describe_attempts(tried);
+    let is_refusal =
+        |error: &AddressError| matches!(error, AddressError::Dial(DialError::Refused { .. }));
+    if tried.iter().any(is_refusal) {
+        return format!(
+            "{attempts}. Your access was removed or has expired: ask for a new operator's file"
+        );
+    }
+    format!(
+        "cannot reach the quorate-collector service: {attempts}. Check the address, and run `systemctl status quorate-collector` on that machine"
+    )
 }
 
 /// The contents of an operator's identity file. Unknown JSON fields are ignored, because a newer

@@ -36,7 +36,8 @@ use crate::render::terminal::{self, HEAD};
     after_help = "\
 Exit codes: 0 answered, 3 no answer, 64 wrong usage.
 For a verdict: 0 GO, 1 WARN, 2 NO-GO, 3 UNKNOWN.
-`quorate help COMMAND` shows a command's examples and exit codes."
+`quorate help COMMAND` shows a command's examples and exit codes.
+People get access on the collector: `quorate-collector add operator --help`."
 )]
 pub(crate) struct Cli {
     #[command(subcommand)]

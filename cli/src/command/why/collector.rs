@@ -81,7 +81,10 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
         .iter()
         .filter(|problem| is_relevant(problem, target.as_ref(), since_ms));
     records.problems = relevant.cloned().collect();
-    add_problem_lines(&mut records, args.verbose);
+    let guest = target
+        .as_ref()
+        .filter(|it| it.kind() == v1::ThingKind::Guest);
+    add_problem_lines(&mut records, guest, args.verbose);
     add_weak_points(&mut records, &problems, since_ms);
     Ok(Records { target, ..records })
 }
@@ -177,7 +180,7 @@ fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, Str
 }
 
 /// Adds a line for each fault among the problems, oldest first.
-fn add_problem_lines(records: &mut Records, is_verbose: bool) {
+fn add_problem_lines(records: &mut Records, guest: Option<&v1::Thing>, is_verbose: bool) {
     let mut listed = Vec::from_iter(&records.problems);
     listed.retain(|problem| is_failure(problem));
     listed.sort_by_key(|problem| began_unix_ms(problem));
@@ -189,7 +192,7 @@ fn add_problem_lines(records: &mut Records, is_verbose: bool) {
     }
     for problem in listed {
         let at = Timestamp::from_millisecond(began_unix_ms(problem)).unwrap_or_default();
-        records.lines.push((at, describe(problem)));
+        records.lines.push((at, describe(problem, guest)));
     }
     records.lines.sort();
 }
@@ -236,8 +239,16 @@ fn began_unix_ms(problem: &v1::Problem) -> i64 {
 }
 
 /// Sums up a problem: `#4 pve-02 left the cluster (for 3 min). pve-02 was reset.`
-fn describe(problem: &v1::Problem) -> String {
-    let headline = format!("#{} {}", problem.number, problem.headline);
+fn describe(problem: &v1::Problem, guest: Option<&v1::Thing>) -> String {
+    let headline = match (guest, problem.cause.trim_end_matches('.')) {
+        (None, _) => format!("#{} {}", problem.number, problem.headline),
+        (Some(guest), "") => format!(
+            "#{} affected {}: {}",
+            problem.number, guest.name, problem.headline
+        ),
+        // The headline is the worst harm, which can be that of another guest.
+        (Some(guest), cause) => format!("#{} affected {}: {cause}", problem.number, guest.name),
+    };
     if problem.closed_unix_ms.is_none() {
         let command = shell!("quorate status problem:{}", problem.number);
         return format!("{headline}. This is not resolved yet: `{command}`");
@@ -289,7 +300,7 @@ mod tests {
                 ..v1::Problem::default()
             }));
 
-            add_problem_lines(&mut records, is_verbose);
+            add_problem_lines(&mut records, None, is_verbose);
             assert_eq!((records.lines.len(), records.notes.len()), (lines, notes));
             assert!(records.lines[0].1.starts_with("#1 "));
         }

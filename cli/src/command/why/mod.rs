@@ -289,7 +289,7 @@ fn render_post_mortem(report: &PostMortem, is_verbose: bool, width: usize) -> St
     for section in report.sections.iter().chain(details) {
         text += &render_section(section, 0, width);
     }
-    if !is_verbose {
+    if !is_verbose && !report.outages.is_empty() {
         text += "\nThe timelines, and what was read: -v\n";
     }
     text

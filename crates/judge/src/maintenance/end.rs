@@ -167,17 +167,17 @@ fn reasons_not_to_end(
                 reasons.push(not_recovered_blocker(maintenance.subject(), sentence));
             }
         }
-        Reboot::AsPlanned => {
-            let remedy = format!(
-                "Reboot first. Or end it without a reboot: `{}`.",
-                maintenance.end_command().words("--not-rebooted")
-            );
-            if maintenance.state == MaintenanceState::Granted
-                && let Some(first) = reasons.first_mut()
-            {
-                first.news.step = Some(Step::Look(remedy));
-            }
-        }
+        Reboot::AsPlanned => {}
+    }
+
+    if reboot == Reboot::AsPlanned
+        && maintenance.state == MaintenanceState::Granted
+        && let Some(first) = reasons.first_mut()
+    {
+        let end = maintenance.end_command().words("--not-rebooted");
+        first.news.step = Some(Step::Look(format!(
+            "If nothing went down, end it with `{end}`."
+        )));
     }
     reasons
 }

@@ -385,6 +385,8 @@ impl NameIndex {
             // Several switches have an Ethernet5.
             if let (Some(switch), Some(switch_port)) = (&cabled.switch, &cabled.switch_port) {
                 item.label = format!("{port} ({switch} {switch_port})");
+                item.keywords.push(format!("{switch}/{switch_port}"));
+                item.keywords.push(format!("{switch} {switch_port}"));
             }
             item.keywords.extend(cabled.switch_port);
 
@@ -587,6 +589,8 @@ mod tests {
                 "pve-03/eno1 (sw-a Ethernet3)"
             ]
         );
+
+        assert_eq!(labels("sw-a/Ethernet3"), ["pve-03/eno1 (sw-a Ethernet3)"]);
 
         let links = fixture.cluster.nodes[&name("pve-03")].seen.known_links();
         let (link, address) = links
