@@ -54,7 +54,7 @@ const GRACE: Duration = Duration::from_secs(60);
 #[command(after_help = "\
 Examples:
   quorate rollout run
-  quorate rollout run --upgrade 'ansible-playbook upgrade.yml --limit {node}'
+  quorate rollout run --upgrade 'ansible-playbook upgrade.yml -l {node}'
   quorate rollout run pve-03 --no-upgrade --for 8h --reboot 'ssh {node} poweroff'
 
 Exit codes:

@@ -220,7 +220,7 @@ fn problems_are_sorted_by_the_attention_they_need() {
           #5 critical: switch sw-a is down
             Look.
           #4 critical, last known state: switch sw-b is down
-            Not confirmed now: the fault is changing. Look again in a minute.
+            No longer seen like this, but not yet closed. Look again in a minute.
           #3 recovering: switch sw-c is back
             The fault is no longer seen. Wait: the problem closes once that is stable,
               usually after 30 s.
