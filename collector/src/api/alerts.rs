@@ -56,7 +56,7 @@ impl AlertsService {
                     state = format!("{state} ({})", new.reason);
                 }
                 if new.accepts {
-                    state += ". Work that would cost a guest its network, or the cluster votes, still gets no GO";
+                    state += ". A verdict still warns if a guest could lose a network, or the cluster votes";
                 }
                 ("mute", new.problem, state)
             }

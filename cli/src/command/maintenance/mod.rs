@@ -387,7 +387,9 @@ fn render_maintenance(maintenance: &v1::Maintenance, width: Option<usize>) -> St
         let line = format!("  not finished: {}", terminal::escape(&pending.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
-    if let Some(healthy_ms) = maintenance.healthy_for_ms {
+    if let Some(healthy_ms) = maintenance.healthy_for_ms
+        && maintenance.state() != v1::MaintenanceState::Granted
+    {
         let (healthy_s, settles_s) = (healthy_ms / 1_000, maintenance.settles_ms / 1_000);
         // Writing to a String cannot fail.
         let _ = writeln!(

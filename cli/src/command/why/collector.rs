@@ -240,14 +240,13 @@ fn began_unix_ms(problem: &v1::Problem) -> i64 {
 
 /// Sums up a problem: `#4 pve-02 left the cluster (for 3 min). pve-02 was reset.`
 fn describe(problem: &v1::Problem, guest: Option<&v1::Thing>) -> String {
-    let headline = match (guest, problem.cause.trim_end_matches('.')) {
-        (None, _) => format!("#{} {}", problem.number, problem.headline),
-        (Some(guest), "") => format!(
-            "#{} affected {}: {}",
-            problem.number, guest.name, problem.headline
-        ),
-        // The headline is the worst harm, which can be that of another guest.
-        (Some(guest), cause) => format!("#{} affected {}: {cause}", problem.number, guest.name),
+    // The headline has the worst harm, which can be that of another guest.
+    let mut hurt = problem.guests.iter();
+    let own = hurt.find(|hurt| guest.is_some_and(|guest| guest.id == hurt.id.to_string()));
+    let harm = own.map_or_else(|| problem.headline.clone(), ToString::to_string);
+    let headline = match problem.cause.trim_end_matches('.') {
+        "" => format!("#{} {harm}", problem.number),
+        cause => format!("#{} {harm}. {cause}", problem.number),
     };
     if problem.closed_unix_ms.is_none() {
         let command = shell!("quorate status problem:{}", problem.number);
@@ -287,6 +286,26 @@ mod tests {
 
         let relevant = problems.map(|problem| is_relevant(&problem, Some(&target), 0));
         assert_eq!(relevant, [true, false]);
+    }
+
+    #[test]
+    fn past_of_a_guest_leads_with_its_own_harm() {
+        let hurt = |id| v1::HurtGuest {
+            id,
+            node: "pve-05".to_owned(),
+            ..v1::HurtGuest::default()
+        };
+        let problem = v1::Problem {
+            number: 4,
+            headline: "VM 504 might be offline".to_owned(),
+            guests: vec![hurt(501), hurt(504)],
+            ..v1::Problem::default()
+        };
+        let guest = v1::Thing {
+            id: "501".to_owned(),
+            ..v1::Thing::default()
+        };
+        assert!(describe(&problem, Some(&guest)).starts_with("#4 VM 501 on pve-05"));
     }
 
     #[test]

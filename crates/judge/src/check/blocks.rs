@@ -90,7 +90,7 @@ pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
         // Without this, an operator would think that the acceptance has not worked.
         if reason.answer > Answer::Go && root.accepted_at(case.scene.now.unix_ms).is_some() {
             let caution = format!(
-                "{} The problem is accepted, but this harm cannot be.",
+                "{} The problem is accepted, but that does not cover this risk.",
                 reason.news.caution
             );
             caution.trim().clone_into(&mut reason.news.caution);

@@ -159,11 +159,13 @@ fn reasons_not_to_end(
         Reboot::AsPlanned if reasons.is_empty() => {
             let well_ms = well_for_ms.unwrap_or_default();
             if well_ms < maintenance.settles_ms() {
-                let sentence = format!(
-                    "healthy for {} s so far, {} s needed",
-                    well_ms / 1_000,
-                    maintenance.settles_ms() / 1_000
-                );
+                let (healthy_s, needed_s) = (well_ms / 1_000, maintenance.settles_ms() / 1_000);
+                let sentence = match (&maintenance.grant.switch, maintenance.state) {
+                    (Some(switch), MaintenanceState::Granted) => {
+                        format!("{} has not gone down yet", switch.name)
+                    }
+                    _ => format!("healthy for {healthy_s} s so far, {needed_s} s needed"),
+                };
                 reasons.push(not_recovered_blocker(maintenance.subject(), sentence));
             }
         }
