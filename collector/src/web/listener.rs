@@ -4,7 +4,7 @@
 //! Even without a login, a client can send requests and never read the responses. Over HTTP/2, 85
 //! such connections once held 2.2 GB (test `slow_readers`). HTTP/1.1 has one response at a time, so
 //! the limit on connections also limits the memory. The price: a browser opens six connections to a
-//! host, and each visible page keeps one for its updates. A hidden tab keeps none.
+//! host, so only four of its windows get a stream of updates, and the others poll.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -110,10 +110,24 @@
     mark("?");
   };
 
+  // A browser opens six connections to a host, and a seventh request would hang. So only four windows
+  // get a stream, and `watch` polls in the others.
+  let freeSlot = null;
+  const takeSlot = (slot) => navigator.locks.request(`live-${slot}`, { ifAvailable: true }, (lock) => {
+    if (freeSlot) return;
+    if (lock) return new Promise((free) => { freeSlot = free; listen(); });
+    if (slot < 4) takeSlot(slot + 1);
+  });
+
   // A new stream starts by sending every region.
   const listen = () => {
     stream?.close();
-    if (document.hidden) return;
+    if (document.hidden) {
+      freeSlot?.();
+      freeSlot = null;
+      return;
+    }
+    if (navigator.locks && !freeSlot) return void takeSlot(1);
     stream = new EventSource(root.dataset.live);
     stream.isTrue = true;
     stream.addEventListener("region", (event) => {
