@@ -56,7 +56,8 @@ impl AlertsService {
                     state = format!("{state} ({})", new.reason);
                 }
                 if new.accepts {
-                    state += ". A verdict still warns if a guest could lose a network, or the cluster votes";
+                    state +=
+                        ". Verdicts still object to work that risks quorum or a guest's network";
                 }
                 ("mute", new.problem, state)
             }

@@ -71,18 +71,6 @@ fn acceptance_brings_no_votes_back() {
 }
 
 #[test]
-fn verdict_says_that_an_acceptance_does_not_cover_its_harm() {
-    let mut fixture = ordinary(3);
-    fixture.leave(3);
-    fixture
-        .accepted
-        .push((NODE_LEFT, Element::Node(name("pve-03"))));
-    let verdict = reboot(&fixture, "pve-01");
-    let first = verdict.blocks().next().unwrap();
-    assert!(first.news.caution.contains("is accepted"), "{first:#?}");
-}
-
-#[test]
 fn acceptance_expires_without_new_findings() {
     let mut fixture = with_accepted_outage();
     let found = fixture.problems();

@@ -181,6 +181,29 @@ fn stock_cluster_behind_a_firewall_gets_go() {
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 }
 
+#[test]
+fn verdict_says_that_an_acceptance_does_not_cover_a_guests_network() {
+    let site = Site::parse("extends = 'simulated/demo'").unwrap();
+    let (mut simulator, mut fixture) = start(site);
+    let change = "change vlan-missing applied on pve-04";
+    simulator.play(change).unwrap();
+    advance(&mut simulator, &mut fixture, NOTICED_S);
+    let says_so = |fixture: &ClusterFixture| {
+        let verdict = reboot(fixture, "pve-03");
+        assert_eq!(verdict.answer, Answer::Warn);
+        let mut blocks = verdict.blocks();
+        blocks.any(|block| block.news.caution.contains("is accepted"))
+    };
+    assert!(!says_so(&fixture));
+
+    for found in fixture.problems() {
+        if found.rule == rule::names::VLAN_MISSING {
+            fixture.accepted.push((found.rule, found.subject));
+        }
+    }
+    assert!(says_so(&fixture));
+}
+
 /// A trial asks 130 s after its fault. The bridge still knows the VLAN's addresses then.
 #[test]
 fn vlan_that_was_taken_off_a_trunk_warns() {
