@@ -62,11 +62,6 @@ impl ShellCommand {
         self.push(words)
     }
 
-    /// Appends all words of `other`.
-    pub fn append(self, other: &Self) -> Self {
-        self.push(&other.0)
-    }
-
     fn push(mut self, words: &str) -> Self {
         if !self.0.is_empty() && !words.is_empty() {
             self.0.push(' ');
