@@ -108,6 +108,11 @@ impl RunArgs {
         self.reboot.is_some() || self.no_upgrade
     }
 
+    /// The time that a node gets for one step, from `--for`.
+    fn time_limit(&self) -> Duration {
+        Duration::from_secs(self.planned_s.into())
+    }
+
     fn logs_in(&self) -> bool {
         self.uses_apt() || self.reboot.is_none() || !self.no_evacuate
     }
@@ -185,7 +190,7 @@ impl<'a> Runner<'a> {
         }
 
         let session = Session::open(&args.client_args, &args.cluster.name, args.output.json)?;
-        let timeout = Duration::from_secs(options.planned_s.into());
+        let timeout = options.time_limit();
         let evacuation =
             (!options.no_evacuate).then(|| Evacuation::new(session.leftovers.clone(), timeout));
         Ok(Self {
@@ -576,7 +581,7 @@ impl<'a> Runner<'a> {
                 State::Waiting if grace.is_zero() => return Ok(()),
                 State::Empty => return Ok(()),
                 State::Waiting => grace,
-                _ => Duration::from_secs(self.options.planned_s.into()),
+                _ => self.options.time_limit(),
             };
             let sentence = format!("{name} is not done: {}", node.detail);
             if begun.elapsed() > limit {

@@ -164,8 +164,7 @@ impl Runner<'_> {
 
     /// Upgrades the node, and returns an exit code.
     fn run_apt(&self, node: &NodeName) -> u8 {
-        let limit = Duration::from_secs(self.options.planned_s.into());
-        match upgrade::install(&self.login, node, limit) {
+        match upgrade::install(&self.login, node, self.options.time_limit()) {
             Ok(kept) => {
                 print_kept(node, &kept);
                 0
@@ -184,8 +183,7 @@ impl Runner<'_> {
             return Ok(());
         }
 
-        let limit = Duration::from_secs(self.options.planned_s.into());
-        match upgrade::wait(&self.login, node, limit) {
+        match upgrade::wait(&self.login, node, self.options.time_limit()) {
             Ok(kept) => print_kept(node, &kept),
             Err(error @ UpgradeError::Unfinished) => {
                 return Err(Stop::new(
