@@ -4,7 +4,7 @@ use super::mask::NodeMask;
 use super::simulation::SimulationResult;
 use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
 use crate::words::Loss;
-use crate::world::thresholds::SLOW_REFORMING_MS;
+use crate::world::thresholds::SLOW_REGROUPING_MS;
 use facts::name::{LinkNumber, NodeName};
 use facts::proxmox::ha::Armed;
 
@@ -292,7 +292,7 @@ impl WhatIf {
 
         Some(Regrouping {
             ms,
-            is_dangerous: ms > SLOW_REFORMING_MS,
+            is_dangerous: ms > SLOW_REGROUPING_MS,
             twice_outlasts_the_watchdog: ms.saturating_mul(2) > WATCHDOG_MS,
         })
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub const FLAP_WINDOW_MS: u64 = 600_000;
 /// The time to form a new membership above which a warning is raised, because it gets close to the
 /// watchdog timeout.
-pub const SLOW_REFORMING_MS: u64 = 25_000;
+pub const SLOW_REGROUPING_MS: u64 = 25_000;
 
 /// The thresholds that a site can change, each with its unit in its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

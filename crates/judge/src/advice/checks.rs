@@ -15,7 +15,7 @@ use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
 use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
 use health::world::membership::VoteMargin;
-use health::world::thresholds::SLOW_REFORMING_MS;
+use health::world::thresholds::SLOW_REGROUPING_MS;
 use health::world::{Bond, World};
 
 use crate::scene::Scene;
@@ -372,7 +372,7 @@ pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
     let (mut slowest_ms, mut is_known) = (None, true);
     for node in setup.nodes {
         let time_ms = node.regrouping_ms();
-        slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > SLOW_REFORMING_MS));
+        slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > SLOW_REGROUPING_MS));
         is_known &= time_ms.is_some();
     }
 

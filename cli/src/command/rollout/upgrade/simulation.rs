@@ -148,7 +148,7 @@ impl Simulation {
     /// own facts decide about the reboot.
     pub(crate) fn brings_reboot(&self) -> bool {
         let mut packages = self.installs.iter().map(|install| install.package.as_str());
-        packages.any(|name| is_kernel(name) || MICROCODE_PACKAGES.contains(&name))
+        packages.any(|name| is_versioned_kernel(name) || MICROCODE_PACKAGES.contains(&name))
     }
 
     /// Whether this does no more than an earlier simulation, which the operator has confirmed. Other new
@@ -181,7 +181,8 @@ impl Simulation {
         // An ordinary update can replace a kernel by its signed twin.
         let mut removed = self.removals.clone();
         removed.retain(|name| {
-            PROXMOX_PACKAGES.iter().any(|start| name.starts_with(start)) && !is_kernel(name)
+            PROXMOX_PACKAGES.iter().any(|start| name.starts_with(start))
+                && !is_versioned_kernel(name)
         });
         (!removed.is_empty()).then_some(Objection::Removes(removed))
     }
@@ -239,7 +240,8 @@ fn repository_name(fields: &str) -> Option<String> {
 }
 
 /// Whether the package has a kernel: `proxmox-kernel-6.14.8-2-pve-signed`, but not `proxmox-kernel-helper`.
-fn is_kernel(package: &str) -> bool {
+/// Unlike for the canary, `proxmox-default-kernel` is none: its removal must stop the upgrade.
+fn is_versioned_kernel(package: &str) -> bool {
     let starts = ["proxmox-kernel-", "pve-kernel-", "linux-image-"];
     let version = starts.iter().find_map(|start| package.strip_prefix(start));
     version.and_then(major).is_some()
