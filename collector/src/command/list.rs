@@ -52,7 +52,7 @@ struct Entry {
     /// The SHA-256 of a node's valid certificate.
     certificate: Option<String>,
     not_after: Option<Timestamp>,
-    /// What else a person may want to know.
+    /// Further details, as text for the table.
     note: String,
 }
 

@@ -1,6 +1,6 @@
 //! `quorate rollout run`: empties, upgrades, reboots and restores one node after the other.
 //!
-//! It can be interrupted anywhere, so it keeps no state of its own: the collector's rollout and
+//! A run can be interrupted anywhere, so it keeps no state of its own: the collector's rollout and
 //! maintenance say where to continue, and the evacuation stores what it has to undo. Upgrade and reboot
 //! are two maintenances. So the node must be healthy after its upgrade, and the reboot gets a full
 //! verdict on what the upgrade has installed.

@@ -240,7 +240,7 @@ impl NodeState {
         };
 
         let booted_at = power.known()?.booted_at?;
-        // What happened to a node before it joined is no news.
+        // A boot from before the node joined is not reported.
         if self.enrolled_since? > booted_at {
             return None;
         }

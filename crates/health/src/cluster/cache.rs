@@ -39,7 +39,7 @@ pub struct Cache {
 pub(crate) struct Searches {
     pub(crate) drifted_files: Search<()>,
     pub(crate) split_brain: Search<()>,
-    /// It also reads the addresses of each node.
+    /// This search also depends on the addresses of each node.
     pub(crate) rejoin_risks: Search<Vec<Option<Vec<IpAddr>>>>,
     /// These also read their limits.
     pub(crate) knet_latency: Search<u64>,

@@ -12,7 +12,7 @@ use crate::element::Element;
 use crate::fault::{Difference, Drift, Fault, HostFault, Kind};
 use crate::world::World;
 
-/// How long before a certificate expires that is reported.
+/// The time before its expiry from which a certificate is reported. This was the default of a retired key.
 const EXPIRY_WARNING_S: i64 = 14 * DAY_S;
 
 /// The certificate that is the same on all nodes.

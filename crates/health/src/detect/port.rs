@@ -17,7 +17,8 @@ use crate::topology::{is_nic, is_port};
 use crate::world::thresholds::{FLAP_WINDOW_MS, Thresholds};
 use crate::world::{World, linux_bond_of};
 
-/// How long a hang of a card that the kernel logged stays reported.
+/// How long a hang of a card that the kernel logged stays reported. This was the default of a retired
+/// key; no recording fixes it.
 const HANG_WINDOW_MS: u64 = 1_800_000;
 /// The time over which a port's errors are counted.
 const ERROR_WINDOW_MS: u64 = 600_000;

@@ -154,7 +154,7 @@ impl Effect {
     }
 }
 
-/// What the nodes see of a fault.
+/// The way in which a fault shows on the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Seen {
     /// They read what is wrong.

@@ -1,4 +1,4 @@
-//! What apt says about a node's upgrade, and whether that is safe without a person.
+//! The simulated upgrade of a node, and the reasons not to run it unattended.
 //!
 //! apt does what the repositories allow. With a missing or wrong one it upgrades only Debian's half of
 //! the node, removes Proxmox VE, or begins a release upgrade. None of that is an error to apt.

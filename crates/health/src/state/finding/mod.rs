@@ -35,7 +35,7 @@ pub struct Acceptance {
     pub until_unix_ms: i64,
 }
 
-/// What another finding's `effects` must cover to count as the cause of this one.
+/// The elements that another finding's `effects` must cover to count as the cause of this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExplainedBy {
     /// No loss explains it, and no maintenance: it is always reported in its own right.

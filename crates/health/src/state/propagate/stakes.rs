@@ -45,7 +45,7 @@ pub enum Stake {
 /// Each stake is degraded if it can fail, and broken if it does.
 pub type Stakes = BTreeMap<Stake, State>;
 
-/// What a fault does to a corosync link that passes its place. The default is to cost redundancy.
+/// A fault's effect on a corosync link that passes its place. The default is to cost redundancy.
 #[derive(Clone, Copy, Default)]
 struct ToCorosync {
     /// Corosync's packets can be small enough to pass. The nodes' MTUs or the tests show if they are not.

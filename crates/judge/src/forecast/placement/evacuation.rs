@@ -137,7 +137,7 @@ enum Departure {
     Crash,
 }
 
-/// What HA does with one service on a node that goes down.
+/// The action that HA takes for one service on a node that goes down.
 enum HaAction {
     Stays(Fate),
     Leaves(Transfer),

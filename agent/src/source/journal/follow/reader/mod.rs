@@ -1,7 +1,7 @@
 //! One read of the journal: runs journalctl from the last cursor, then reports and stores its
 //! entries.
 //!
-//! No line may be lost or stored twice, although the journal changes during the read. Files rotate,
+//! Each line must be stored exactly once, while the journal changes during the read. Files rotate,
 //! old entries vanish with the cursor, and the kernel can log faster than the agent may read. So
 //! the stored cursor advances only together with the spool, a missing cursor is tried twice, and
 //! deleted or unreadable entries are recorded as a gap.
