@@ -31,6 +31,8 @@ trait DemoCluster {
     fn reachable(&self, address: &str) -> String {
         address.to_owned()
     }
+    /// The chat's messages so far.
+    fn chat(&self) -> Vec<String>;
     /// A shell that runs where `quorate` reaches the collector.
     fn shell(&self) -> Result<Command>;
 }
@@ -48,8 +50,8 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Demo) -> Result<()> {
-    if let Some(out) = &args.pictures {
-        return simulated::take_pictures(out);
+    if args.pictures {
+        return simulated::take_pictures();
     }
     let screen = Screen::new(Duration::from_secs(args.pause));
     if !args.real {

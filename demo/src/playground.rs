@@ -1,10 +1,12 @@
 //! The interactive part of the demo, in which the user injects failures.
 
 use std::io::Write as _;
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
+use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::{getpgrp, tcsetpgrp};
 use quorate_tests::terminal_binary;
@@ -12,12 +14,17 @@ use quorate_tests::terminal_binary;
 use crate::DemoCluster;
 use crate::screen::Screen;
 
+/// How often the prompt looks for a new message in the chat.
+const CHAT_POLL_MS: u16 = 200;
+
 /// A component that can be failed and restored.
 pub(crate) struct Toggle {
     pub(crate) key: String,
     pub(crate) name: &'static str,
     /// The labels for failing and restoring it.
     pub(crate) words: [&'static str; 2],
+    /// The node or switch whose verdict is shown after the chat's message.
+    pub(crate) target: &'static str,
     pub(crate) is_away: bool,
 }
 
@@ -33,16 +40,36 @@ pub(crate) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
     if !screen.is_interactive() {
         return Ok(());
     }
-    screen.narrate("The cluster is yours now. Break something, and ask:");
+    screen
+        .narrate("The cluster is yours now. Break something, and the chat's message appears here:");
+    let mut target = None;
     loop {
         println!("\n  {}", choices(scene.toggles()));
         print!("> ");
         std::io::stdout().flush()?;
+
+        // A message can take minutes, and a second fault may send none. So the prompt stays open.
+        if !wait_for_input(screen, scene)? {
+            println!();
+            screen.show_chat(scene);
+            if let Some(target) = target.take() {
+                screen.show_verdict(scene, target)?;
+            }
+            continue;
+        }
+
         let mut line = String::new();
         if std::io::stdin().read_line(&mut line)? == 0 {
             return Ok(());
         }
-        match line.trim() {
+        let line = line.trim();
+        if let Some(toggle) = scene.toggles().iter().find(|toggle| toggle.key == line) {
+            target = Some(toggle.target);
+            scene.toggle(line)?;
+            continue;
+        }
+
+        match line {
             "" => {}
             "q" | "quit" | "exit" => return Ok(()),
             "c" => screen.show(scene, &["check", "pve-03"])?,
@@ -51,13 +78,24 @@ pub(crate) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
             "st" => screen.show(scene, &["status"])?,
             "b" => screen.invite(scene)?,
             "sh" => shell(scene)?,
-            key if scene.toggles().iter().any(|toggle| toggle.key == key) => scene.toggle(key)?,
             other => match other.strip_prefix("quorate ") {
                 Some(words) => screen.show(scene, &words.split_whitespace().collect::<Vec<_>>())?,
                 None => println!("{other:?} is none of the choices; `sh` opens a shell"),
             },
         }
     }
+}
+
+/// Waits until the user has typed a line. Returns `false` if a message of the chat comes first.
+fn wait_for_input(screen: &Screen, scene: &dyn DemoCluster) -> Result<bool> {
+    let stdin = std::io::stdin();
+    while !screen.has_new_message(scene) {
+        let mut input = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
+        if poll(&mut input, CHAT_POLL_MS)? > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn choices(toggles: &[Toggle]) -> String {

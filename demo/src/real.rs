@@ -3,13 +3,12 @@
 
 use std::fs;
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use nix::sys::signal::Signal;
 use quorate_tests::{
-    Agent, Collector, Delivery, Hook, Plan, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT, declaration,
+    Agent, Collector, Hook, Plan, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT, declaration,
     give_cluster_id, wait_until,
 };
 
@@ -31,7 +30,6 @@ const CABLE: &str = "2";
 const NODE: &str = "3";
 const CUT: &str = "pve-03";
 const STOPPED: &str = "pve-05";
-const ALL_NOTICE: Duration = Duration::from_secs(3);
 /// Collector configuration which declares that it runs outside the cluster. It cannot discover that
 /// in the demo.
 const DECLARED: &str = "[[dependency]]\nservice = \"collector\"\non = \"external\"\n";
@@ -54,6 +52,10 @@ impl DemoCluster for RealCluster {
     fn reachable(&self, address: &str) -> String {
         let path = address.splitn(4, '/').nth(3).unwrap_or_default();
         format!("https://127.0.0.1:{}/{path}", self.page_port)
+    }
+
+    fn chat(&self) -> Vec<String> {
+        self.hook.chat()
     }
 
     fn shell(&self) -> Result<Command> {
@@ -95,16 +97,17 @@ impl Breakable for RealCluster {
 }
 
 fn toggles() -> Vec<Toggle> {
-    let toggle = |key: &str, name, words| Toggle {
+    let toggle = |key: &str, name, words, target| Toggle {
         key: key.to_owned(),
         name,
         words,
+        target,
         is_away: false,
     };
     vec![
-        toggle(SWITCH, "sw-1", ["switch off", "switch on"]),
-        toggle(CABLE, "eth0 of pve-03", ["pull", "plug in"]),
-        toggle(NODE, STOPPED, ["stop", "start"]),
+        toggle(SWITCH, "sw-1", ["switch off", "switch on"], "sw-0"),
+        toggle(CABLE, "eth0 of pve-03", ["pull", "plug in"], "sw-1"),
+        toggle(NODE, STOPPED, ["stop", "start"], CUT),
     ]
 }
 
@@ -122,36 +125,27 @@ pub(crate) fn play(screen: &Screen) -> Result<()> {
     screen.narrate("Now the other switch, sw-1, loses its power. Eight nodes lose a port; that is one cause, and one message in the chat:");
     let before = Instant::now();
     scene.rack.kill_switch(DYING)?;
-    let alert = message(&scene, 0)?;
-    let took = alert.arrived.duration_since(before);
-    println!("\n  {} ms later:", took.as_millis());
-    screen.chat(&alert.body);
+    screen.wait_for_message(&scene)?;
+    println!("\n  {:.1?} later:", before.elapsed());
+    screen.show_chat(&scene);
     screen.show(&scene, &["status"])?;
     screen.narrate("All of corosync hangs on sw-0 now, and everybody who asks is told:");
     wait_until("corosync to notice", TIMEOUT, || {
         let answer = scene.ask(&["check", "sw-0"])?.output()?;
         Ok((answer.status.code() == Some(NO_GO)).then_some(()))
     })?;
-    // Wait until all nodes have noticed the failure, which takes a few seconds.
-    thread::sleep(ALL_NOTICE);
-    screen.show(&scene, &["check", "sw-0"])?;
+    screen.show_verdict(&scene, "sw-0")?;
     screen.show(&scene, &["check", "pve-03"])?;
 
     screen
         .narrate("sw-1 has its power again. When it has been well for half a minute, it is over:");
     scene.rack.revive_switch(DYING)?;
-    screen.chat(&message(&scene, 1)?.body);
+    screen.wait_for_message(&scene)?;
+    screen.show_chat(&scene);
     screen.show(&scene, &["check", "pve-03"])?;
     playground::play(screen, &mut scene)?;
     screen.narrate("Everything that was started ends with this program.");
     Ok(())
-}
-
-/// Waits for the alert with this index to arrive at the webhook.
-fn message(scene: &RealCluster, number: usize) -> Result<Delivery> {
-    wait_until("the message", TIMEOUT, || {
-        Ok(scene.hook.deliveries().get(number).cloned())
-    })
 }
 
 fn set() -> Result<RealCluster> {
@@ -171,10 +165,7 @@ fn set() -> Result<RealCluster> {
     rack.wait_for_cluster()?;
     collector.wait_for_agents(&rack, NODES)?;
     let hook = Hook::listen(rack.init(collector.station())?, |_| Reply::Status(200))?;
-    let chat = format!(
-        "[[receiver.webhook]]\nname = \"chat\"\nurl = \"{}\"\n[[route]]\nto = [\"chat\"]\n",
-        hook.url()
-    );
+    let chat = format!("{}[[route]]\nto = [\"chat\"]\n", hook.chat_receiver());
     let path = rack.path(collector.station(), CONFIG)?;
     fs::write(&path, site + &chat).with_context(|| format!("cannot write {}", path.display()))?;
     collector.program()?.signal(Signal::SIGHUP)?;
@@ -190,5 +181,13 @@ fn set() -> Result<RealCluster> {
         let answer = scene.ask(&["check", "pve-03"])?.output()?;
         Ok((answer.status.code() != Some(3)).then_some(()))
     })?;
+
+    // Until a receiver has accepted a message, every screen says that alerts go nowhere. The test
+    // fails until the collector has read its new configuration.
+    wait_until("the test alert", TIMEOUT, || {
+        let answer = scene.ask(&["alerts", "test", "chat"])?.output()?;
+        Ok(answer.status.success().then_some(()))
+    })?;
+    scene.hook.forget();
     Ok(scene)
 }

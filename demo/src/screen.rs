@@ -1,18 +1,25 @@
 //! The demo's output: narration, the command that a user would type, and its real answer.
 
+use std::cell::Cell;
 use std::io::IsTerminal as _;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use quorate_tests::{TIMEOUT, wait_until};
 use serde_json::Value;
 
 use crate::DemoCluster;
+
+/// corosync finds a dead link some seconds after the alert. Until then a verdict also doubts the votes.
+const COROSYNC_NOTICES: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
 pub(crate) struct Screen {
     pause: Duration,
     is_terminal: bool,
+    /// The number of the chat's messages that were shown.
+    shown_messages: Cell<usize>,
 }
 
 /// The login link from `quorate login --json`.
@@ -35,6 +42,7 @@ impl Screen {
         Self {
             pause,
             is_terminal: std::io::stdout().is_terminal(),
+            shown_messages: Cell::new(0),
         }
     }
 
@@ -56,13 +64,32 @@ impl Screen {
         Ok(())
     }
 
-    /// Prints an alert as a chat would show it.
-    pub(crate) fn chat(&self, message: &Value) {
-        let text = |path: &str| message.pointer(path).and_then(Value::as_str);
-        let summary = text("/summary").unwrap_or_default();
-        println!("\n  | {}", self.bold(summary));
-        if let Some(step) = text("/problem/step").filter(|step| !step.is_empty()) {
-            println!("  | {step}");
+    /// Shows the verdict on a node or switch after a message of the chat.
+    pub(crate) fn show_verdict(&self, scene: &dyn DemoCluster, target: &str) -> Result<()> {
+        thread::sleep(COROSYNC_NOTICES.saturating_sub(self.pause));
+        self.show(scene, &["check", target])
+    }
+
+    pub(crate) fn has_new_message(&self, scene: &dyn DemoCluster) -> bool {
+        scene.chat().len() > self.shown_messages.get()
+    }
+
+    pub(crate) fn wait_for_message(&self, scene: &dyn DemoCluster) -> Result<()> {
+        wait_until("the chat's message", TIMEOUT, || {
+            Ok(self.has_new_message(scene).then_some(()))
+        })
+    }
+
+    /// Prints the chat's messages that were not shown yet.
+    pub(crate) fn show_chat(&self, scene: &dyn DemoCluster) {
+        let messages = scene.chat();
+        let shown = self.shown_messages.replace(messages.len());
+        for message in messages.iter().skip(shown) {
+            let (title, body) = message.split_once('\n').unwrap_or((message, ""));
+            println!("\n  | {}", self.bold(title));
+            for line in body.lines() {
+                println!("  | {line}");
+            }
         }
         thread::sleep(self.pause);
     }

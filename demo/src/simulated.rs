@@ -1,20 +1,20 @@
 //! The demo's simulated cluster: eight nodes with bonds, VLANs, guests, HA and storage, and a real
 //! collector. It needs no root.
 
-use std::fs;
-use std::path::Path;
 use std::process::Command;
+use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use quorate_tests::{DemoFault, Look, SimulatedCluster};
-use serde_json::Value;
+use quorate_tests::{DemoFault, SimulatedCluster, pictures};
 use xtask::shell;
 
 use crate::DemoCluster;
 use crate::playground::{self, Breakable, Toggle};
 use crate::screen::Screen;
 
-const NO_GO: i32 = 2;
+/// The time that the tour's admin needs to read an alert and to repair its fault.
+const REPAIR_TAKES: Duration = Duration::from_secs(20);
 
 struct Simulation {
     cluster: SimulatedCluster,
@@ -24,6 +24,10 @@ struct Simulation {
 impl DemoCluster for Simulation {
     fn ask(&self, words: &[&str]) -> Result<Command> {
         self.cluster.cli_command(words)
+    }
+
+    fn chat(&self) -> Vec<String> {
+        self.cluster.chat()
     }
 
     fn shell(&self) -> Result<Command> {
@@ -47,19 +51,38 @@ impl Breakable for Simulation {
         self.cluster.set(fault, toggle.is_away)?;
 
         match toggle.is_away {
-            true => println!("Look at the Cluster page, or type `st`. {}", fault.look_at),
-            false => println!("The problem ends once the repair has held. History then lists it."),
+            true => println!(
+                "A warning waits up to a minute, to see whether the fault lasts. On the page: {}",
+                fault.look_at
+            ),
+            false => println!(
+                "RESOLVED follows once it has worked for a while. A node boots for 90 s first."
+            ),
         }
         Ok(())
     }
 }
 
 impl Simulation {
-    /// Shows a check once it answers NO-GO.
-    fn show_no_go(&self, screen: &Screen, check: &[&str]) -> Result<()> {
-        self.cluster
-            .wait_for_exit_code(check, |code| code == NO_GO)?;
-        screen.show(self, check)
+    /// Shows a fault from start to end: the chat's message, the verdict, the repair and the RESOLVED.
+    fn tell(
+        &mut self,
+        screen: &Screen,
+        fault: DemoFault,
+        [cause, repair]: [&str; 2],
+    ) -> Result<()> {
+        screen.narrate(cause);
+        self.cluster.set(fault, true)?;
+        screen.wait_for_message(self)?;
+        screen.show_chat(self);
+        screen.show_verdict(self, fault.target)?;
+
+        screen.narrate(repair);
+        thread::sleep(REPAIR_TAKES);
+        self.cluster.set(fault, false)?;
+        screen.wait_for_message(self)?;
+        screen.show_chat(self);
+        Ok(())
     }
 }
 
@@ -69,10 +92,11 @@ pub(crate) fn play(screen: &Screen) -> Result<()> {
         key: format!("{number}"),
         name: fault.subject,
         words: fault.verbs,
+        target: fault.target,
         is_away: false,
     });
     let mut scene = Simulation {
-        cluster: SimulatedCluster::start_with_past()?,
+        cluster: SimulatedCluster::start_demo()?,
         toggles: toggles.collect(),
     };
     screen.narrate("Eight nodes on two switches, with LACP bonds, VLANs, 32 guests, HA and NFS:");
@@ -90,58 +114,29 @@ pub(crate) fn play(screen: &Screen) -> Result<()> {
 
 /// Plays two faults, if nobody is there to choose.
 fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
-    screen.show(&scene, &["network"])?;
     screen.narrate("Is it safe to reboot a node?");
     screen.show(&scene, &["check", "pve-03"])?;
 
-    screen.narrate(
+    let story = [
         "Switch sw-b loses its power. Sixteen ports go down, and the chat gets one message:",
-    );
-    scene.cluster.set(DemoFault::SWITCH_OFF, true)?;
-    screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
-    screen.narrate("Everything depends on sw-a now:");
-    scene.show_no_go(screen, &["check", "sw-a"])?;
-    screen.narrate("sw-b has power again. The problem ends when it has worked for half a minute:");
-    scene.cluster.set(DemoFault::SWITCH_OFF, false)?;
-    let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");
-    screen.chat(&scene.cluster.wait_for_alert(is_end)?);
+        "Somebody plugs sw-b in again. The problem ends when it has worked for half a minute:",
+    ];
+    scene.tell(screen, DemoFault::SWITCH_OFF, story)?;
 
-    screen.narrate(
-        "An upgrade on pve-07 was interrupted. The node runs, but it would not come back:",
-    );
-    scene.cluster.set(DemoFault::BOOT_BROKEN, true)?;
-    scene.show_no_go(screen, &["check", "pve-07"])?;
-    scene.cluster.set(DemoFault::BOOT_BROKEN, false)
+    let story = [
+        "Somebody edits the bridge of pve-04, and leaves out VLAN 102:",
+        "They put the VLAN back:",
+    ];
+    scene.tell(screen, DemoFault::VLAN_MISSING, story)
 }
 
-/// Takes the pictures for the docs: a simulated failure, two mistakes on the first screen, and the history.
-pub(crate) fn take_pictures(out: &Path) -> Result<()> {
+pub(crate) fn take_pictures() -> Result<()> {
     shell::need(&[
         ("chromium", "chromium"),
         ("chromedriver", "chromium-driver"),
         ("curl", "curl"),
     ])?;
-    fs::create_dir_all(out)?;
-    let mut cluster = SimulatedCluster::start_with_past()?;
-    let browser = cluster.browser()?;
-    browser.look(Look::LIGHT)?;
-
-    browser.go_to(&cluster.url("/?down=switch:sw-a&down=pve-03"))?;
-    browser.wait_for_text("outcome", "stays down")?;
-    fs::write(out.join("what-if.png"), browser.picture()?)?;
-
-    browser.go_to(&cluster.url("/history?range=7d"))?;
-    browser.wait_for_text("live", "live")?;
-    fs::write(out.join("history.png"), browser.picture()?)?;
-
-    cluster.set(DemoFault::MTU_WRONG, true)?;
-    cluster.set(DemoFault::VLAN_MISSING, true)?;
-    browser.go_to(&cluster.url("/"))?;
-    browser.wait_for_text("news", "2 problems")?;
-    browser.wait_for_text("news", "chat ok")?;
-    browser.wait_for_text("nodes", "WARN")?;
-    fs::write(out.join("cluster.png"), browser.picture()?)?;
-
-    println!("the pictures are in {}", out.display());
+    pictures::take()?;
+    println!("the pictures are in {}", pictures::FOLDER);
     Ok(())
 }

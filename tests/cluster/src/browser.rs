@@ -180,6 +180,8 @@ impl Browser {
 
     /// Returns a PNG of the whole page, including the part below the viewport.
     pub fn picture(&self) -> Result<Vec<u8>> {
+        // A scrollbar's width would be cut off the picture's right edge.
+        self.control("Emulation.setScrollbarsHidden", &json!({ "hidden": true }))?;
         let whole = json!({ "captureBeyondViewport": true });
         let taken = self.control("Page.captureScreenshot", &whole)?;
         let data = taken.get("data").and_then(Value::as_str);

@@ -16,6 +16,8 @@ pub struct DemoFault {
     pub nodes: &'static [&'static str],
     /// The id and name of each guest that it leaves down or cut off.
     pub guests: &'static [(u32, &'static str)],
+    /// The node or switch whose verdict it changes most.
+    pub target: &'static str,
     /// What to look at on the first screen.
     pub look_at: &'static str,
 }
@@ -40,6 +42,7 @@ impl DemoFault {
             "pve-01", "pve-02", "pve-03", "pve-04", "pve-05", "pve-06", "pve-07", "pve-08",
         ],
         guests: &[],
+        target: "sw-a",
         look_at: "Every port under sw-b is down, but there is only one problem, and no guest is hurt. Simulate a failure of sw-a to see what is at stake.",
     };
 
@@ -50,6 +53,7 @@ impl DemoFault {
         rule: judge::rule::names::PORT_DOWN,
         nodes: &["pve-03"],
         guests: &[],
+        target: "sw-b",
         look_at: "In the row of pve-03, one port under sw-a and one corosync link are down. Open the node to see the switch port.",
     };
 
@@ -63,6 +67,7 @@ impl DemoFault {
         rule: judge::rule::names::VLAN_MISSING,
         nodes: &["pve-04"],
         guests: &[(402, "db")],
+        target: "pve-03",
         look_at: "VM 402 \"db\" has no network, and the row of pve-04 lacks VLAN 102. Within a minute, its problem also shows the change behind it.",
     };
 
@@ -76,6 +81,7 @@ impl DemoFault {
         rule: judge::rule::names::MTU_MISMATCH,
         nodes: &["pve-06"],
         guests: &[],
+        target: "pve-06",
         look_at: "Under Storage link, pve-06 has MTU 1500 and all others have 9000.",
     };
 
@@ -89,6 +95,7 @@ impl DemoFault {
         rule: judge::rule::names::BOOT_WOULD_FAIL,
         nodes: &["pve-07"],
         guests: &[],
+        target: "pve-07",
         look_at: "pve-07 runs, but \"Safe to reboot?\" says NO-GO. Open the node to see why.",
     };
 
@@ -99,7 +106,8 @@ impl DemoFault {
         rule: judge::rule::names::NODE_LEFT,
         nodes: &["pve-05"],
         guests: &[(504, "print")],
-        look_at: "Quorum is 7 of 8. HA restarts three guests on pve-06, and VM 504 \"print\" stays down. See how the last column changes.",
+        target: "pve-03",
+        look_at: "Quorum is 7 of 8. After two and a half minutes HA restarts three guests elsewhere, and VM 504 \"print\" stays down. See how the last column changes.",
     };
 
     /// Returns the simulator's event that causes the fault, or the one that repairs it.

@@ -49,6 +49,18 @@ impl Hook {
         choose: impl Fn(usize) -> Reply + Send + Sync + 'static,
     ) -> Result<Self> {
         let listener = in_network_of(init, || Ok(TcpListener::bind("127.0.0.1:0")?))?;
+        Self::accept(listener, choose)
+    }
+
+    /// Listens outside any container, and accepts every request. It needs no root.
+    pub fn listen_locally() -> Result<Self> {
+        Self::accept(TcpListener::bind("127.0.0.1:0")?, |_| Reply::Status(200))
+    }
+
+    fn accept(
+        listener: TcpListener,
+        choose: impl Fn(usize) -> Reply + Send + Sync + 'static,
+    ) -> Result<Self> {
         let hook = Self {
             address: listener.local_addr()?,
             deliveries: Arc::default(),
@@ -77,6 +89,27 @@ impl Hook {
             "[[receiver.webhook]]\nname = \"hook\"\nurl = \"{}\"\n",
             self.url()
         )
+    }
+
+    /// Returns a collector.toml receiver for [`Self::chat`]. It is ntfy, whose messages are plain text.
+    #[must_use]
+    pub fn chat_receiver(&self) -> String {
+        format!(
+            "[[receiver.ntfy]]\nname = \"chat\"\nserver = \"http://{}\"\ntopic = \"demo\"\n",
+            self.address
+        )
+    }
+
+    /// Returns the messages of [`Self::chat_receiver`] as a phone shows them: a title, and the lines below it.
+    #[must_use]
+    pub fn chat(&self) -> Vec<String> {
+        let mut messages = Vec::new();
+        for delivery in self.lock().iter() {
+            let field = |name| delivery.body.get(name).and_then(Value::as_str);
+            let parts = [field("title"), field("message")];
+            messages.push(parts.map(Option::unwrap_or_default).join("\n"));
+        }
+        messages
     }
 
     /// Returns all requests received so far.

@@ -24,6 +24,7 @@ mod history;
 mod hook;
 mod journal;
 mod past;
+pub mod pictures;
 mod plan;
 mod program;
 pub mod python;

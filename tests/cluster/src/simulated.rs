@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::Write as _;
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -16,12 +15,12 @@ use crate::browser::Browser;
 use crate::clock::{TIMEOUT, wait_until};
 use crate::collector::connected_agents;
 use crate::fault::DemoFault;
+use crate::hook::Hook;
 use crate::program::{LocalProgram, free_port};
 
 const CONFIG: &str = "collector.toml";
 const OPERATOR: &str = "operator.json";
 const STATE: &str = "state";
-const ALERTS: &str = "alerts";
 /// The exit code of `quorate check` for GO.
 const GO: i32 = 0;
 
@@ -51,6 +50,7 @@ impl SiteSize {
 pub struct SimulatedCluster {
     nodes: LocalProgram,
     _collector: LocalProgram,
+    hook: Hook,
     page_port: u16,
     /// The last field, so that the programs have ended when it is removed.
     dir: tempfile::TempDir,
@@ -64,35 +64,41 @@ impl SimulatedCluster {
         Ok(cluster)
     }
 
-    /// Like `start`, with 30 days of problems, maintenance, changes and measurements.
-    pub fn start_with_past() -> Result<Self> {
-        let cluster = Self::launch(SiteSize::DEMO, None, |dir| {
+    /// Like `start`, as the demo shows it: with 30 days of history, a tested chat, and events that take
+    /// as long as real ones.
+    pub fn start_demo() -> Result<Self> {
+        let cluster = Self::launch(SiteSize::DEMO, &["--delays"], |dir| {
             crate::past::write(dir, SiteSize::DEMO.nodes)
         })?;
         cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
+
+        // Until a receiver has accepted a message, every screen says that alerts go nowhere.
+        shell::output(&mut cluster.cli_command(&["alerts", "test"])?)?;
+        cluster.hook.forget();
         Ok(cluster)
     }
 
     /// Starts a healthy cluster of any size, and waits until all agents are connected.
     pub fn start_with(size: SiteSize) -> Result<Self> {
-        Self::launch(size, None, |_| Ok(()))
+        Self::launch(size, &[], |_| Ok(()))
     }
 
     /// Starts a site that is described as those in `tests/sites` are.
     pub fn start_site(description: &str) -> Result<Self> {
         let size = SiteSize::of_nodes(site::Site::parse(description)?.nodes);
-        Self::launch(size, Some(description), |_| Ok(()))
+        Self::launch(size, &["--description", description], |_| Ok(()))
     }
 
     /// Calls `prepare` with the collector's state directory, and then starts the programs.
     fn launch(
         size: SiteSize,
-        description: Option<&str>,
+        fleet_args: &[&str],
         prepare: fn(&Path) -> Result<()>,
     ) -> Result<Self> {
         let dir = tempfile::tempdir().context("cannot make a directory for the collector")?;
         let (enrolment, page_port) = (format!("127.0.0.1:{}", free_port()?), free_port()?);
-        configure(dir.path(), &enrolment, page_port)?;
+        let hook = Hook::listen_locally()?;
+        configure(dir.path(), &enrolment, page_port, &hook)?;
         prepare(&dir.path().join(STATE))?;
 
         let log = fs::File::create(dir.path().join("log"))?;
@@ -110,12 +116,13 @@ impl SimulatedCluster {
             .args(["--site", "--agents", &count, "--enrolment", &enrolment])
             .args(["--token", token.context("there is no token")?])
             .args(["--guests", &size.min_guests.to_string()])
-            .args(description.iter().flat_map(|text| ["--description", text]))
+            .args(fleet_args)
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
         let cluster = Self {
             nodes: LocalProgram::start(&mut fleet)?,
             _collector: running,
+            hook,
             page_port,
             dir,
         };
@@ -166,16 +173,10 @@ impl SimulatedCluster {
         done.with_context(|| format!("the last answer was: {last}"))
     }
 
-    /// Waits for the first alert that `is_wanted` accepts.
-    pub fn wait_for_alert(&self, is_wanted: impl Fn(&Value) -> bool) -> Result<Value> {
-        wait_until("the alert", TIMEOUT, || {
-            let text = fs::read_to_string(self.dir.path().join(ALERTS)).unwrap_or_default();
-            // The last line can still be incomplete.
-            let mut alerts = text
-                .lines()
-                .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-            Ok(alerts.find(&is_wanted))
-        })
+    /// Returns the chat's messages so far.
+    #[must_use]
+    pub fn chat(&self) -> Vec<String> {
+        self.hook.chat()
     }
 
     /// The URL of a page, such as `/network`.
@@ -202,11 +203,9 @@ impl SimulatedCluster {
 }
 
 /// Writes the collector's configuration, and creates its state and an operator.
-fn configure(dir: &Path, enrolment: &str, page_port: u16) -> Result<()> {
+fn configure(dir: &Path, enrolment: &str, page_port: u16, hook: &Hook) -> Result<()> {
     let path = |name: &str| dir.join(name).display().to_string();
-    let chat = path("chat");
-    fs::write(&chat, format!("#!/bin/sh\ncat >> '{}'\n", path(ALERTS)))?;
-    fs::set_permissions(&chat, fs::Permissions::from_mode(0o755))?;
+    let chat = hook.chat_receiver();
     let (state, port) = (path(STATE), free_port()?);
     let toml = format!(
         r#"state_dir = "{state}"
@@ -226,9 +225,7 @@ servers = ["nas", "backup", "10.10.0.1"]
 [[dependency]]
 service = "collector"
 on = "external"
-[[receiver.command]]
-name = "chat"
-program = "{chat}"
+{chat}
 [[route]]
 to = ["chat"]
 "#

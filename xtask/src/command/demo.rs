@@ -1,8 +1,6 @@
 //! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one problem
 //! from start to finish.
 
-use std::path::PathBuf;
-
 /// Run a demo with an eight-node cluster on this machine (Ctrl-C stops it)
 #[derive(Debug, clap::Args)]
 pub struct Demo {
@@ -12,9 +10,9 @@ pub struct Demo {
     /// Start real corosyncs and agents instead of simulated nodes; no bonds or guests (needs root)
     #[arg(long)]
     pub real: bool,
-    /// Only take the pictures for the docs with Chromium, and write them to this directory
-    #[arg(long, value_name = "DIR", conflicts_with = "real")]
-    pub pictures: Option<PathBuf>,
+    /// Only take the documents' pictures again, with Chromium, into docs/pictures
+    #[arg(long, conflicts_with = "real")]
+    pub pictures: bool,
 }
 
 /// The programs that real nodes need, with their Debian packages.

@@ -85,6 +85,9 @@ pub struct Options {
     /// Simulates this site instead of the demo's
     #[arg(long, value_name = "TOML", requires = "site")]
     description: Option<String>,
+    /// Lets the site's events take as long as real ones, such as 90 s for a boot
+    #[arg(long, requires = "site")]
+    delays: bool,
     /// Adds guests to the demo's site until it has this many
     #[arg(long, default_value_t = 0)]
     guests: usize,
@@ -155,8 +158,8 @@ async fn live(options: &Options) -> Result<()> {
     let enrolled = enrol::all(options, names, &tally).await?;
     let reports = reports(options)?;
     let demo = options.site.then(|| match &options.description {
-        Some(text) => DemoSite::new(::site::Site::parse(text)?),
-        None => DemoSite::new(demo_site(options.agents, options.guests)?),
+        Some(text) => DemoSite::new(::site::Site::parse(text)?, options.delays),
+        None => DemoSite::new(demo_site(options.agents, options.guests)?, options.delays),
     });
     let demo = demo.transpose()?.inspect(DemoSite::play_input);
     tally.begin();

@@ -117,7 +117,7 @@ fn simulate(site: Site, cluster_name: &str) -> Result<Simulator> {
     Simulator::new(site, cluster_name, Timestamp::now().as_millisecond())
 }
 
-/// The demo's site, which runs in real time. Events take effect at once. Clones share the site.
+/// The demo's site, which runs in real time. Clones share the site.
 #[derive(Debug, Clone)]
 pub(super) struct DemoSite {
     simulator: Arc<Mutex<Simulator>>,
@@ -125,9 +125,12 @@ pub(super) struct DemoSite {
 }
 
 impl DemoSite {
-    pub(super) fn new(site: Site) -> Result<Self> {
+    /// Without `has_delays`, events take their full effect at once.
+    pub(super) fn new(site: Site, has_delays: bool) -> Result<Self> {
         let mut simulator = simulate(site, DEMO_NAME)?;
-        simulator.skip_delays();
+        if !has_delays {
+            simulator.skip_delays();
+        }
         simulator.play("upgrade of all is offered")?;
         Ok(Self {
             simulator: Arc::new(Mutex::new(simulator)),

@@ -118,7 +118,7 @@ fn network_test_and_rollout_work_in_the_demo() {
 #[test]
 #[ignore = "long: needs Chromium"]
 fn past_month_is_shown_and_plots_can_be_read() {
-    let cluster = SimulatedCluster::start_with_past().unwrap();
+    let cluster = SimulatedCluster::start_demo().unwrap();
     let browser = cluster.browser().unwrap();
     browser.complaints().unwrap();
     read(

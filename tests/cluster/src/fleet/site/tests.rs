@@ -48,7 +48,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
 /// Returns the demo's cluster as a collector sees it, which has known it healthy before the fault.
 fn demo(fault: Option<DemoFault>) -> Cluster {
     let (site, mut cluster) = (
-        DemoSite::new(demo_site(8, 0).unwrap()).unwrap(),
+        DemoSite::new(demo_site(8, 0).unwrap(), false).unwrap(),
         Cluster::default(),
     );
     for fault in [None].into_iter().chain(fault.map(Some)) {
@@ -121,7 +121,7 @@ fn only_the_node_that_would_not_boot_gets_no_go() {
 
 #[test]
 fn update_has_only_what_a_fault_changed() {
-    let site = DemoSite::new(demo_site(8, 0).unwrap()).unwrap();
+    let site = DemoSite::new(demo_site(8, 0).unwrap(), false).unwrap();
     let mut node = site.node(6);
     node.update().unwrap();
 
