@@ -86,7 +86,9 @@ pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
         if !reason.can_accept {
             reason.problem = problem.problem;
         }
-        reason.news = tell(reason, problem.news.clone(), cause);
+        let lacks_its_vote = reason.kind == ReasonKind::VotesShort
+            && problem.subject.node().is_some_and(|name| case.is_out(name));
+        reason.news = tell(reason, problem.news.clone(), cause, lacks_its_vote);
         // Without this, an operator would think that the acceptance has not worked.
         if reason.answer > Answer::Go && root.accepted_at(case.scene.now.unix_ms).is_some() {
             let caution = format!(
@@ -130,7 +132,8 @@ fn whole_problem(root: &Finding, roots: &[(&Finding, &Finding)]) -> Option<(Find
     Some((problem, cause))
 }
 
-fn tell(reason: &Reason, problem: News, cause: News) -> News {
+/// `lacks_its_vote` says that the problem is that of a node whose missing vote would hurt the others.
+fn tell(reason: &Reason, problem: News, cause: News, lacks_its_vote: bool) -> News {
     let own = &reason.news;
     if reason.answer == Answer::Go {
         return News {
@@ -157,7 +160,7 @@ fn tell(reason: &Reason, problem: News, cause: News) -> News {
             // The deadline must not get lost.
             _ if problem.loss == Loss::Reset => problem.as_cause(),
             // The harm has said that quorum is lost.
-            (Loss::Quorum, Loss::Quorum) => cause.cause,
+            (Loss::Quorum, Loss::Quorum) if !lacks_its_vote => cause.cause,
             _ => cause.as_cause(),
         },
         step: problem.step.clone().or(own.step.clone()),

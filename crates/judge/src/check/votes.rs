@@ -288,7 +288,10 @@ fn remaining_partition<'a>(
             return None;
         }
         Certainty::No => {
-            let are_all_there = before.is_some_and(|before| before >= largest.expected);
+            // A node that is cut off is a part of its own already, whatever the total says.
+            let mut nodes = outcome.partitions.iter().flat_map(|part| &part.nodes);
+            let are_all_there = before.is_some_and(|before| before >= largest.expected)
+                && !nodes.any(|name| case.is_out(name));
             let words = match super::dependencies::target_with_qnetd(case) {
                 Some(name) if are_all_there => OnVotes::QdeviceOn(name, Some(outcome)),
                 _ => OnVotes::TooFew(case.request, outcome, largest, are_all_there),

@@ -71,6 +71,26 @@ fn acceptance_brings_no_votes_back() {
 }
 
 #[test]
+fn missing_vote_is_blamed_on_the_node_that_is_cut_off() {
+    for total in [2, 3] {
+        let mut fixture = ordinary(3);
+        fixture.leave(3);
+        for node in ["pve-01", "pve-02"] {
+            fixture.edit(node, |report| {
+                value(&mut report.corosync).total_votes = Some(total);
+            });
+        }
+        let absent = Element::Node(name("pve-03"));
+        fixture.accepted.push((NODE_LEFT, absent));
+
+        let verdict = reboot(&fixture, "pve-01");
+        let mut refusals = verdict.reasons_for(Answer::NoGo);
+        let short = refusals.find(|it| it.kind == ReasonKind::VotesShort);
+        assert!(short.unwrap().news.cause.contains("pve-03"), "{verdict:#?}");
+    }
+}
+
+#[test]
 fn acceptance_expires_without_new_findings() {
     let mut fixture = with_accepted_outage();
     let found = fixture.problems();
