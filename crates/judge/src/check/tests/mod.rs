@@ -599,6 +599,29 @@ fn lost_link_is_a_note_also_where_guests_go() {
 }
 
 #[test]
+fn warning_keeps_the_lost_link_of_its_target_as_a_detail() {
+    let mut fixture = ordinary(8);
+    fixture.edit("pve-03", |report| {
+        value(&mut report.links)[1].carrier = Some(false);
+        value(&mut report.bonds)[0].slaves[1].mii_status =
+            Some(facts::network::bond::MiiStatus::Down);
+    });
+
+    for (action, answer, visibility) in [
+        (Action::Reboot, Answer::Go, Visibility::Shown),
+        (Action::Upgrade, Answer::Warn, Visibility::Detail),
+    ] {
+        let verdict = judged(&fixture, &["pve-03"], action);
+        assert_eq!(verdict.answer, answer);
+        let mut notes = verdict.reasons_for(Answer::Go);
+        assert!(
+            notes.any(|it| it.kind == ReasonKind::Fault && it.visibility == visibility),
+            "{verdict:#?}"
+        );
+    }
+}
+
+#[test]
 fn upgrade_warns_without_recent_backups() {
     let mut fixture = ordinary(8);
     let upgrade = |fixture: &ClusterFixture| judged(fixture, &["pve-03"], Action::Upgrade);
