@@ -7,7 +7,7 @@ use super::case::Case;
 use super::ceph::ceph_questions;
 use super::inputs;
 use super::promises::Promise;
-use super::verdict::Reason;
+use super::verdict::{Proofs, Reason};
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -19,14 +19,6 @@ use facts::text::counted;
 use health::cluster::FreshNode;
 use health::state::Stake;
 use health::words::day;
-
-/// Which checks have returned their proofs.
-pub(super) struct Proven {
-    pub(super) quorum: bool,
-    pub(super) ceph: bool,
-    pub(super) guests: bool,
-    pub(super) next_boot: bool,
-}
 
 pub(super) enum Claim {
     /// The evidence is complete. The text follows the notes that form the promise's line.
@@ -51,23 +43,26 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    pub(super) fn new(case: &Case<'_>, proven: &Proven, reasons: &[Reason]) -> Self {
+    pub(super) fn new<Members>(
+        case: &Case<'_>,
+        proofs: &Proofs<Members>,
+        reasons: &[Reason],
+    ) -> Self {
         let request = case.request;
         // The checks of the targets find nothing wrong with a node that does not report.
-        let all_report =
-            request.parts().next().is_some() && case.targets().count() == request.nodes.len();
+        let all_report = !request.is_empty() && case.targets().count() == request.nodes.len();
 
         let mut claims = Self::default();
-        if proven.quorum {
+        if proofs.votes.is_some() && proofs.members.is_some() {
             claims.quorum = Claim::Checked(None);
         }
-        if all_report && proven.ceph {
+        if all_report && proofs.ceph.is_some() {
             claims.network = network_claim(case, reasons);
         }
-        if all_report && proven.guests {
+        if all_report && proofs.tasks.is_some() && proofs.ha.is_some() {
             claims.guests = guests_claim(case, reasons);
         }
-        if all_report && proven.next_boot {
+        if all_report && proofs.returns.is_some() {
             claims.next_boot = next_boot_claim(case);
         }
         claims

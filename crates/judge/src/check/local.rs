@@ -4,8 +4,7 @@
 //! nodes are going down, or what they see. The answer is therefore never better than WARN.
 
 use super::case::Case;
-use super::claims::{Claims, Proven};
-use super::verdict::{Reason, Verdict, WarnProof};
+use super::verdict::{Proofs, Reason, Verdict};
 use super::words::OnReadings;
 use super::{
     Action, Request, backups, ceph, dependencies, guests, ha, members, next_boot, problems,
@@ -42,19 +41,16 @@ pub fn check_local(
     problems::evaluate(&case, &case.request.nodes, &mut reasons);
     super::blocks::name_problems(&case, &mut reasons);
 
-    let proven = Proven {
-        quorum: votes.is_some() && members.is_some(),
-        ceph: ceph.is_some(),
-        guests: tasks.is_some() && ha.is_some(),
-        next_boot: returns.is_some(),
-    };
-    let claims = Claims::new(&case, &proven, &reasons);
-    let evidence = || {
-        Some(WarnProof::new(
-            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?,
-        ))
+    let proofs = Proofs {
+        votes,
+        members,
+        returns,
+        tasks,
+        ha,
+        ceph,
+        inputs,
     };
     let (subject, words) = (Element::Node(node.clone()), OnReadings::OwnWord(node));
     let caveat = Reason::warning(ReasonKind::OwnWordAlone, subject, words);
-    Verdict::local(&request, evidence().as_ref(), &claims, caveat, reasons)
+    Verdict::local(&case, &proofs, caveat, reasons)
 }

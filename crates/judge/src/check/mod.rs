@@ -1,7 +1,7 @@
 //! A check judges whether a request, such as rebooting a node, is safe now. Each part is an
 //! independent module, and the verdict lists the reasons from all of them.
 //!
-//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of
+//! A GO requires complete, fresh evidence ([`verdict::Proofs`]). Each check returns its part of
 //! the proof once it has seen enough, and no other module can construct that part. If data is
 //! unknown, the check returns no proof: finding nothing wrong is not enough.
 
@@ -43,11 +43,10 @@ use crate::finding::Finding;
 use crate::rule;
 use crate::scene::Scene;
 use case::Case;
-use claims::{Claims, Proven};
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
 use health::topology::Topology;
-use verdict::GoProof;
+use verdict::Proofs;
 
 pub use crate::request::answer::Answer;
 pub use crate::request::kind::ReasonKind;
@@ -155,26 +154,16 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
     problems::evaluate(outage, &request.nodes, &mut reasons);
     blocks::name_problems(case, &mut reasons);
 
-    let proven = Proven {
-        quorum: votes.is_some() && members.is_some(),
-        ceph: ceph.is_some(),
-        guests: tasks.is_some() && ha.is_some(),
-        next_boot: returns.is_some(),
+    let proofs = Proofs {
+        votes,
+        members,
+        returns,
+        tasks,
+        ha,
+        ceph,
+        inputs,
     };
-    let claims = Claims::new(case, &proven, &reasons);
-    let evidence = || {
-        Some(GoProof::new(
-            votes?,
-            members?,
-            returns?,
-            tasks?,
-            ha?,
-            ceph?,
-            inputs?,
-            maintenances?,
-        ))
-    };
-    Verdict::new(request, evidence().as_ref(), &claims, reasons)
+    Verdict::new(case, &proofs, maintenances.as_ref(), reasons)
 }
 
 /// Returns a reason for each requested node name that is unknown. It is probably a typo, and must

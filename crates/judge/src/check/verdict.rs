@@ -4,6 +4,7 @@
 use std::fmt;
 
 use super::blocks::{self, Origin, Visibility};
+use super::case::Case;
 use super::claims::Claims;
 use super::promises::{self, PromiseLine};
 use super::words::Gap;
@@ -151,46 +152,34 @@ impl Reason {
     }
 }
 
-/// The proof that a GO requires. Each field can be constructed only by the check that it belongs
-/// to, from fresh data.
+/// The proofs that the checks have returned. Each can be constructed only by the check that it
+/// belongs to, from fresh data. `Members` says how much is known about the other nodes.
 #[derive(Debug)]
-pub(super) struct GoProof {
-    votes: votes::EnoughVotes,
+pub(super) struct Proofs<Members> {
+    pub(super) votes: Option<votes::EnoughVotes>,
+    pub(super) members: Option<Members>,
+    pub(super) returns: Option<next_boot::ComesBack>,
+    pub(super) tasks: Option<tasks::NothingRuns>,
+    pub(super) ha: Option<ha::NothingStuck>,
+    pub(super) ceph: Option<ceph::MayStop>,
+    pub(super) inputs: Option<inputs::AllRead>,
 }
 
-impl GoProof {
-    #[expect(clippy::too_many_arguments, reason = "one proof for each check")]
-    pub(super) fn new(
-        votes: votes::EnoughVotes,
-        _: members::AllThere,
-        _: next_boot::ComesBack,
-        _: tasks::NothingRuns,
-        _: ha::NothingStuck,
-        _: ceph::MayStop,
-        _: inputs::AllRead,
-        _: maintenances::NobodyElse,
-    ) -> Self {
-        Self { votes }
-    }
-}
-
-/// The proof that a WARN requires when a node is judged by its own report. It never allows a GO.
-#[derive(Debug)]
-pub(super) struct WarnProof {
-    votes: votes::EnoughVotes,
-}
-
-impl WarnProof {
-    pub(super) fn new(
-        votes: votes::EnoughVotes,
-        _: members::AllMembers,
-        _: next_boot::ComesBack,
-        _: tasks::NothingRuns,
-        _: ha::NothingStuck,
-        _: ceph::MayStop,
-        _: inputs::AllRead,
-    ) -> Self {
-        Self { votes }
+impl<Members> Proofs<Members> {
+    /// Returns the votes, if no proof is missing.
+    fn complete(&self) -> Option<&votes::EnoughVotes> {
+        match self {
+            Self {
+                votes,
+                members: Some(_),
+                returns: Some(_),
+                tasks: Some(_),
+                ha: Some(_),
+                ceph: Some(_),
+                inputs: Some(_),
+            } => votes.as_ref(),
+            _ => None,
+        }
     }
 }
 
@@ -242,29 +231,32 @@ impl fmt::Display for Unavailable {
 }
 
 impl Verdict {
+    /// A GO requires all proofs, and that nobody else holds the maintenance.
     pub(super) fn new(
-        request: &Request,
-        evidence: Option<&GoProof>,
-        claims: &Claims,
+        case: &Case<'_>,
+        proofs: &Proofs<members::AllThere>,
+        maintenance: Option<&maintenances::NobodyElse>,
         reasons: Vec<Reason>,
     ) -> Self {
-        Self::from_reasons(request, evidence.map(|proof| &proof.votes), claims, reasons)
+        let claims = Claims::new(case, proofs, &reasons);
+        let votes = maintenance.and(proofs.complete());
+        Self::from_reasons(case.request, votes, &claims, reasons)
     }
 
     /// Builds a verdict from one node's own report. `caveat` is the reason that states this
     /// limitation. It is added as a warning, so the answer is WARN at best.
     pub(super) fn local(
-        request: &Request,
-        evidence: Option<&WarnProof>,
-        claims: &Claims,
+        case: &Case<'_>,
+        proofs: &Proofs<members::AllMembers>,
         caveat: Reason,
         mut reasons: Vec<Reason>,
     ) -> Self {
+        let claims = Claims::new(case, proofs, &reasons);
         reasons.push(Reason {
             answer: Answer::Warn,
             ..caveat
         });
-        Self::from_reasons(request, evidence.map(|proof| &proof.votes), claims, reasons)
+        Self::from_reasons(case.request, proofs.complete(), &claims, reasons)
     }
 
     /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
