@@ -114,6 +114,12 @@ impl fmt::Display for CollectorPart {
     }
 }
 
+impl From<&NodeName> for Element {
+    fn from(node: &NodeName) -> Self {
+        Self::Node(node.clone())
+    }
+}
+
 impl fmt::Display for Element {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

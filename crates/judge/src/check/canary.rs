@@ -2,7 +2,6 @@
 //! accepts that.
 
 use super::words::OnReturn;
-use health::element::Element;
 
 use super::case::Case;
 use super::{Reason, ReasonKind};
@@ -21,13 +20,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             continue;
         }
 
-        let subject = Element::Node(update.node.clone());
-        let found = case.finding(UPDATE_FAILED, &subject);
-        let reason = Reason::blocker(
-            ReasonKind::CanaryFailed,
-            subject,
-            OnReturn::UpdateFailed(update),
-        );
+        let words = OnReturn::UpdateFailed(update);
+        let reason = Reason::blocker(ReasonKind::CanaryFailed, &update.node, words);
+        let found = case.finding(UPDATE_FAILED, &reason.subject);
         reasons.push(case.unless_accepted(reason, found));
     }
 }

@@ -58,15 +58,15 @@ fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
         return place.is_none().then(|| Reason::never_checked(gap));
     };
 
-    let (kind, subject) = (ReasonKind::CollectorHere, Element::Node(name.clone()));
+    let kind = ReasonKind::CollectorHere;
     if place.is_none() {
         return Some(Reason::missing(
             kind,
-            subject,
+            name,
             OnWork::CollectorPerhapsOn(name),
         ));
     }
-    let reason = Reason::blocker(kind, subject, OnWork::CollectorOn(name));
+    let reason = Reason::blocker(kind, name, OnWork::CollectorOn(name));
     Some(case.unless_accepted(reason, case.finding(COLLECTOR_INSIDE, &Element::Cluster)))
 }
 

@@ -71,13 +71,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 }
 
 fn outdated_copy_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
-    let (name, kind) = (node.name(), ReasonKind::NodeComing);
+    let name = node.name();
     let seen = case.evidence(
         node,
         Family::Ha,
         "manager_status is older than on other nodes",
     );
-    let reason = Reason::blocker(kind, Element::Node(name.clone()), OnMembers::JustBack(name));
+    let reason = Reason::blocker(ReasonKind::NodeComing, name, OnMembers::JustBack(name));
     reason.because_of(Some(name)).seen(seen)
 }
 
@@ -116,8 +116,7 @@ fn unknown_ha_state_reason(node: &FreshNode<'_>) -> Reason {
         true => OnReadings::HaUnconfirmed(name),
         false => OnReadings::Missing(node, Family::Ha),
     };
-    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), words)
-        .because_of(Some(name))
+    Reason::missing(ReasonKind::HaUnknown, name, words).because_of(Some(name))
 }
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
@@ -201,12 +200,9 @@ fn ha_maintenance_warnings(case: &Case<'_>, HaReport { witness, ha }: HaReport<'
             continue;
         }
 
-        let (subject, words) = (
-            Element::Node(node.clone()),
-            OnMembers::InHaMaintenance(node),
-        );
         let seen = case.evidence(witness, Family::Ha, format!("{node}: maintenance"));
-        let reason = Reason::warning(ReasonKind::NodeGoing, subject, words);
+        let words = OnMembers::InHaMaintenance(node);
+        let reason = Reason::warning(ReasonKind::NodeGoing, node, words);
         reasons.push(reason.because_of(Some(node)).seen(seen));
     }
     reasons
@@ -254,7 +250,7 @@ fn hanging_shutdown_blocker(
         return None;
     };
 
-    let reason = Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), words);
+    let reason = Reason::blocker(ReasonKind::HaMaster, name, words);
     let seen = case.evidence(witness, Family::Ha, seen);
     Some(reason.sharing(ReasonKind::HaMaster).seen(seen))
 }
@@ -271,9 +267,8 @@ fn queued_command_blocker(
         .iter()
         .find(|command| command_affects_node(command, name, here))?;
 
-    let (subject, words) = (Element::Node(name.clone()), OnGuests::HaCommand(command));
     let seen = case.evidence(witness, Family::Ha, format!("crm_commands: {command}"));
-    let reason = Reason::blocker(ReasonKind::ServiceStuck, subject, words);
+    let reason = Reason::blocker(ReasonKind::ServiceStuck, name, OnGuests::HaCommand(command));
     Some(reason.sharing(ReasonKind::TaskRuns).seen(seen))
 }
 
@@ -300,9 +295,9 @@ fn armed_watchdog_warning(
     if case.scene.world().watchdog(name) == Armed::No || super::reload::stays_up(case, name) {
         return None;
     }
-    let (subject, words) = (Element::Node(name.clone()), OnGuests::WatchdogArmed(name));
+    let words = OnGuests::WatchdogArmed(name);
     let seen = case.evidence(witness, Family::Ha, "lrm_status");
-    Some(Reason::warning(ReasonKind::WatchdogArmed, subject, words).seen(seen))
+    Some(Reason::warning(ReasonKind::WatchdogArmed, name, words).seen(seen))
 }
 
 /// Whether HA migrates this running virtual machine before its node goes down. A container restarts

@@ -9,7 +9,6 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
-use health::element::Element;
 use health::world::input::{Dependence, Gap, Input};
 use health::world::votes::tool_disagreement;
 
@@ -143,7 +142,7 @@ fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
 
 fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, words: OnReadings<'_>) -> Reason {
     let name = node.name();
-    Reason::new(answer, kind, Element::Node(name.clone()), words).because_of(Some(name))
+    Reason::new(answer, kind, name, words).because_of(Some(name))
 }
 
 /// Lists the parts that a target needs to come back, such as its kernel, each with whether it was

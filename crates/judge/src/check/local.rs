@@ -14,7 +14,6 @@ use crate::finding::Finding;
 use crate::request::kind::ReasonKind;
 use crate::scene::Scene;
 use facts::name::NodeName;
-use health::element::Element;
 
 /// Judges a request from this node's report alone. The cluster in `scene` is built from that report
 /// ([`health::cluster::Cluster::of_one`]).
@@ -50,7 +49,6 @@ pub fn check_local(
         ceph,
         inputs,
     };
-    let (subject, words) = (Element::Node(node.clone()), OnReadings::OwnWord(node));
-    let caveat = Reason::warning(ReasonKind::OwnWordAlone, subject, words);
+    let caveat = Reason::warning(ReasonKind::OwnWordAlone, node, OnReadings::OwnWord(node));
     Verdict::local(&case, &proofs, caveat, reasons)
 }

@@ -76,16 +76,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
 fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let (answer, kind, subject) = match *silent {
         [] => return None,
-        [name] if is_needed(case, name) => (
-            Answer::Unknown,
-            ReasonKind::AgentSilent,
-            Element::Node(name.clone()),
-        ),
-        [name] => (
-            Answer::Warn,
-            ReasonKind::AgentSilent,
-            Element::Node(name.clone()),
-        ),
+        [name] if is_needed(case, name) => (Answer::Unknown, ReasonKind::AgentSilent, name.into()),
+        [name] => (Answer::Warn, ReasonKind::AgentSilent, name.into()),
         _ => (Answer::Unknown, ReasonKind::AgentsSilent, Element::Cluster),
     };
     let reason = Reason::new(answer, kind, subject, OnMembers::SilentAgents(silent));
@@ -115,9 +107,7 @@ fn lists_additional_node(case: &Case<'_>, name: &NodeName) -> bool {
 }
 
 fn uncertain_membership_reason(case: &Case<'_>, name: &NodeName) -> Reason {
-    let (subject, words) = (Element::Node(name.clone()), OnMembers::Unconfirmed(name));
-    let reason = Reason::missing(ReasonKind::NodeDown, subject, words);
-    reason
+    Reason::missing(ReasonKind::NodeDown, name, OnMembers::Unconfirmed(name))
         .sharing(ReasonKind::VotesUnconfirmed)
         .because_of(case.first_away())
 }
@@ -139,9 +129,8 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
         node.corosync()?;
         case.evidence(node, Family::Corosync, words)
     });
-    let subject = Element::Node(name.clone());
-    let found = case.finding(NODE_LEFT, &subject);
-    let reason = Reason::new(answer, ReasonKind::NodeDown, subject, words).seen(reported.take(2));
+    let reason = Reason::new(answer, ReasonKind::NodeDown, name, words).seen(reported.take(2));
+    let found = case.finding(NODE_LEFT, &reason.subject);
     case.unless_accepted(reason.because_of(Some(name)), found)
 }
 
@@ -235,7 +224,7 @@ fn power_reason(case: &Case<'_>, name: &NodeName, presence: &Presence) -> Option
         false => OnMembers::Power(name, presence.power, false),
     };
 
-    let reason = Reason::new(answer, kind, Element::Node(name.clone()), words);
+    let reason = Reason::new(answer, kind, name, words);
     let seen = case.evidence(&node, Family::Power, presence.power.to_string());
     Some(reason.because_of(Some(name)).seen(seen))
 }

@@ -173,14 +173,9 @@ fn unknown_node_reasons(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for name in &request.nodes {
         if !scene.cluster.nodes.contains_key(name) {
-            let (subject, words) = (
-                Element::Node(name.clone()),
-                OnWork::NoSuchNode(name, &known),
-            );
-            reasons.push(
-                Reason::missing(ReasonKind::NoSuchNode, subject, words)
-                    .sharing(ReasonKind::ReadingMissing),
-            );
+            let words = OnWork::NoSuchNode(name, &known);
+            let reason = Reason::missing(ReasonKind::NoSuchNode, name, words);
+            reasons.push(reason.sharing(ReasonKind::ReadingMissing));
         }
     }
 

@@ -13,7 +13,6 @@ use facts::report::{Facts as _, Family};
 use facts::system::power::PowerState;
 use facts::system::units::UnitStart;
 use health::cluster::FreshNode;
-use health::element::Element;
 use health::words::{Words, describe_change};
 
 /// Proof that every target node reports and is running.
@@ -53,7 +52,7 @@ fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
         true => OnReturn::SilentAndOut(name),
         false => OnReturn::Silent(name),
     };
-    let reason = Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), words);
+    let reason = Reason::missing(ReasonKind::TargetSilent, name, words);
     // The problem of a node that is out would not say how to go on.
     reason.because_of((!case.is_out(name)).then_some(name))
 }
@@ -72,7 +71,7 @@ fn target_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
 
     let words = OnMembers::Power(name, power.state, true);
     let seen = case.evidence(node, Family::Power, power.state.to_string());
-    Some(Reason::new(answer, kind, Element::Node(name.clone()), words).seen(seen))
+    Some(Reason::new(answer, kind, name, words).seen(seen))
 }
 
 /// Warns if the node's firewall is stopped now but starts at boot. It is often stopped because its
@@ -86,12 +85,9 @@ fn stopped_firewall_warning(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Rea
         return None;
     }
 
-    let (subject, words) = (
-        Element::Node(name.clone()),
-        OnReturn::FirewallStarts(name, unit),
-    );
+    let words = OnReturn::FirewallStarts(name, unit);
     let seen = case.evidence(node, Family::Boot, format!("{unit} does not run"));
-    Some(Reason::warning(ReasonKind::BootRisk, subject, words).seen(seen))
+    Some(Reason::warning(ReasonKind::BootRisk, name, words).seen(seen))
 }
 
 /// Objects to reloading network files that use card names which exist only after the next boot.
@@ -109,16 +105,8 @@ fn premature_reload_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reas
         false if change.harms.is_empty() => return None,
         false => Answer::Warn,
     };
-    let (subject, words) = (
-        Element::Node(name.clone()),
-        OnReturn::CardsRenamedAtBoot(name),
-    );
-    Some(Reason::new(
-        answer,
-        ReasonKind::NetworkWaits,
-        subject,
-        words,
-    ))
+    let words = OnReturn::CardsRenamedAtBoot(name);
+    Some(Reason::new(answer, ReasonKind::NetworkWaits, name, words))
 }
 
 /// Judges what applying the node's network files does. Fatal harm is a separate, blocking finding.
@@ -142,12 +130,7 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
         }
         _ => return None,
     };
-    Some(Reason::new(
-        answer,
-        ReasonKind::NetworkWaits,
-        Element::Node(name.clone()),
-        words,
-    ))
+    Some(Reason::new(answer, ReasonKind::NetworkWaits, name, words))
 }
 
 /// Points to the way back from a network change. A refused change needs it most, if it is overridden.

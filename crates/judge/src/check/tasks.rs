@@ -43,11 +43,7 @@ fn check_running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
             Family::Tasks,
             format!("{} (pid {})", task.kind, task.pid),
         );
-        let reason = Reason::blocker(
-            kind,
-            Element::Node(name.clone()),
-            OnGuests::TaskRuns(name, task),
-        );
+        let reason = Reason::blocker(kind, name, OnGuests::TaskRuns(name, task));
         reasons.push(reason.sharing(kind).seen(seen));
     }
 }
@@ -100,11 +96,8 @@ fn incoming_migration_reason(
         None => Answer::Warn,
     };
 
-    let (subject, words) = (
-        Element::Node(node.name().clone()),
-        OnGuests::Migration(node.name(), to),
-    );
-    let reason = Reason::new(answer, ReasonKind::TaskElsewhere, subject, words);
+    let words = OnGuests::Migration(node.name(), to);
+    let reason = Reason::new(answer, ReasonKind::TaskElsewhere, node.name(), words);
     let seen = case.evidence(node, Family::Tasks, task.task.kind.to_string());
     Some(reason.sharing(ReasonKind::TaskRuns).seen(seen))
 }

@@ -54,13 +54,13 @@ impl Reason {
     pub(super) fn new(
         answer: Answer,
         kind: ReasonKind,
-        subject: Element,
+        subject: impl Into<Element>,
         words: impl Into<Words>,
     ) -> Self {
         Self {
             kind,
             answer,
-            subject,
+            subject: subject.into(),
             rule: None,
             problem: None,
             can_accept: false,
@@ -86,16 +86,28 @@ impl Reason {
         Self::note(ReasonKind::NeverChecked, Element::Cluster, words)
     }
 
-    pub(super) fn warning(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+    pub(super) fn warning(
+        kind: ReasonKind,
+        subject: impl Into<Element>,
+        words: impl Into<Words>,
+    ) -> Self {
         Self::new(Answer::Warn, kind, subject, words)
     }
 
     /// Creates a reason with the answer UNKNOWN, for evidence that is missing.
-    pub(super) fn missing(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+    pub(super) fn missing(
+        kind: ReasonKind,
+        subject: impl Into<Element>,
+        words: impl Into<Words>,
+    ) -> Self {
         Self::new(Answer::Unknown, kind, subject, words)
     }
 
-    pub(crate) fn blocker(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+    pub(crate) fn blocker(
+        kind: ReasonKind,
+        subject: impl Into<Element>,
+        words: impl Into<Words>,
+    ) -> Self {
         Self::new(Answer::NoGo, kind, subject, words)
     }
 

@@ -85,10 +85,7 @@ pub fn add_note(
 }
 
 fn not_in_maintenance_message(part: &Element) -> String {
-    match part {
-        Element::Node(node) => format!("{node} is not in maintenance"),
-        part => format!("{part} is not in maintenance"),
-    }
+    format!("{part} is not in maintenance")
 }
 
 /// Returns the current maintenance if it covers `part`, or a refusal if the maintenance is for something else.
@@ -136,10 +133,7 @@ fn reasons_not_to_end(
 
     let mut reasons = Vec::new();
     for pending in missing(scene, maintenance, reboot) {
-        reasons.push(not_recovered_blocker(
-            Element::Node(pending.node),
-            pending.sentence,
-        ));
+        reasons.push(not_recovered_blocker(&pending.node, pending.sentence));
     }
 
     match reboot {
@@ -148,11 +142,7 @@ fn reasons_not_to_end(
                 if has_rebooted(scene, maintenance, node) {
                     let sentence = format!("{node} has rebooted since the maintenance began");
                     let words = Words::new(sentence).look("Leave `--not-rebooted` out.");
-                    reasons.push(Reason::blocker(
-                        ReasonKind::NotBack,
-                        Element::Node(node.clone()),
-                        words,
-                    ));
+                    reasons.push(Reason::blocker(ReasonKind::NotBack, node, words));
                 }
             }
         }
@@ -184,6 +174,6 @@ fn reasons_not_to_end(
     reasons
 }
 
-fn not_recovered_blocker(subject: Element, sentence: String) -> Reason {
+fn not_recovered_blocker(subject: impl Into<Element>, sentence: String) -> Reason {
     Reason::blocker(ReasonKind::NotBack, subject, Words::new(sentence))
 }

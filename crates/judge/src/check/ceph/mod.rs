@@ -23,7 +23,6 @@ use super::witnesses::{merge_witness_reasons, with_dispute};
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use ::health::cluster::witness::{self, Topic};
-use ::health::element::Element;
 use facts::report::Facts as _;
 
 /// Proof that no target has Ceph, or that Ceph allows all daemons there to stop.
@@ -93,9 +92,12 @@ fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reaso
     let mut reasons = Vec::new();
     for node in case.targets() {
         if node.ceph().is_none() && !node.is_absent(FAMILY) {
-            let subject = Element::Node(node.name().clone());
             let words = OnReadings::Missing(node, FAMILY);
-            reasons.push(Reason::missing(ReasonKind::CephNotAsked, subject, words));
+            reasons.push(Reason::missing(
+                ReasonKind::CephNotAsked,
+                node.name(),
+                words,
+            ));
         }
     }
     reasons
