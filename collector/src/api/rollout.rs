@@ -187,7 +187,7 @@ fn judge_upgrade(known: &MaintenanceView<'_>, answers: &PlanAnswers, node: &Node
 
 /// Returns the reasons that keep a node from going down.
 fn obstacles(verdict: &Verdict, maintenances: &Maintenances) -> Vec<v1::Reason> {
-    let rollout = maintenances.rollout().filter(|rollout| rollout.is_open());
+    let rollout = maintenances.open_rollout();
     let mut evacuated = Vec::new();
     for node in rollout.iter().flat_map(|rollout| &rollout.nodes) {
         if node.is_evacuated {

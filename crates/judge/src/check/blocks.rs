@@ -52,8 +52,7 @@ pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
     }));
     let root_of = |found| causes.cause_of(found).unwrap_or(found);
     let roots = Vec::from_iter(case.problems().map(|found| (found, root_of(found))));
-    let work = case.scene.maintenances.and_then(|all| all.current());
-    let work = work.filter(|_| !case.is_holder);
+    let work = case.scene.current_maintenance().filter(|_| !case.is_holder);
     let split = case.problems().find(|it| it.rule == TWO_QUORATE_PARTS);
 
     for reason in reasons {

@@ -5,17 +5,11 @@ use super::words::OnReturn;
 
 use super::case::Case;
 use super::{Reason, ReasonKind};
-use crate::maintenance::record::Maintenances;
 use crate::rule::names::UPDATE_FAILED;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let action = case.request.action;
-    for update in case
-        .scene
-        .maintenances
-        .into_iter()
-        .flat_map(Maintenances::regressions)
-    {
+    for update in case.scene.regressions() {
         if !action.stops_guests() || !case.targets().any(|node| update.would_reach(node, action)) {
             continue;
         }

@@ -125,9 +125,7 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
     let named = Element::Switch(name.clone());
 
     let namesakes = topology.switches_called(name);
-    let maintenance = scene
-        .maintenances
-        .and_then(|maintenances| maintenances.current());
+    let maintenance = scene.current_maintenance();
     let is_same_maintenance = maintenance
         .is_none_or(|maintenance| maintenance.is_of(element) == maintenance.is_of(&named));
     (namesakes.count() == 1 && is_same_maintenance).then_some(named)

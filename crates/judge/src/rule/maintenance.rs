@@ -64,7 +64,7 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// is the one alert about that: the node's own faults remain effects of the work (recording
 /// `rollout-node-stays-away`).
 fn late_work(scene: &Scene<'_>, all: &Maintenances, maintenance: &Maintenance) -> Option<Finding> {
-    let rollout = all.rollout().filter(|rollout| rollout.is_open());
+    let rollout = all.open_rollout();
     let is_of_rollout = rollout.is_some_and(|it| it.first_maintenance <= maintenance.number);
     // A run adds a note only when it gives up (recording `rollout-loses-ssh`).
     let has_stopped = is_of_rollout && maintenance.notes > 0;

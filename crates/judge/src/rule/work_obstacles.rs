@@ -17,7 +17,6 @@ use health::world::delay::Delay;
 
 use super::names::{CEPH_WARNING, NETWORK_UNPROVEN, NO_BACKUP_SEEN, UPDATE_FAILED};
 use crate::finding::{ExplainedBy, Finding, Severity};
-use crate::maintenance::record::Maintenances;
 use crate::request::Action;
 use crate::scene::Scene;
 
@@ -88,11 +87,7 @@ fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
 /// Returns the latest failed update of each node, while some node can still get it.
 fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
     let (world, mut latest) = (scene.world(), BTreeMap::new());
-    for update in scene
-        .maintenances
-        .into_iter()
-        .flat_map(Maintenances::regressions)
-    {
+    for update in scene.regressions() {
         let mut nodes = world.enrolled();
         if !nodes.any(|node| update.would_reach(&world.last_report(node), Action::Upgrade)) {
             continue;

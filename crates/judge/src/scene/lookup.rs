@@ -15,9 +15,7 @@ use health::world::unknown_name::UnknownName;
 
 /// Checks that the named node, switch or corosync network exists. Other kinds of `Element` are not checked.
 pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
-    let maintenance = scene
-        .maintenances
-        .and_then(|maintenances| maintenances.current());
+    let maintenance = scene.current_maintenance();
     match part {
         // A maintenance can be ended even if its node or switch is gone.
         _ if maintenance.is_some_and(|maintenance| maintenance.is_of(part)) => Ok(()),

@@ -8,6 +8,7 @@ pub mod thing;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::maintenance::record::canary::Regression;
 use crate::maintenance::record::{Maintenance, Maintenances};
 use facts::name::NodeName;
 use facts::report::Facts as _;
@@ -92,14 +93,22 @@ impl<'a> Scene<'a> {
         self.health.world.node(name).copied()
     }
 
-    pub(crate) fn maintenance_of(&self, node: &NodeName) -> Option<&'a Maintenance> {
-        self.maintenances?.maintenance_of(node)
+    /// Returns the maintenance that is held now, if the records can be read.
+    pub fn current_maintenance(&self) -> Option<&'a Maintenance> {
+        self.maintenances?.current()
+    }
+
+    /// Returns the updates that are known to have damaged a node, newest last.
+    pub(crate) fn regressions(&self) -> impl Iterator<Item = &'a Regression> + use<'a> {
+        self.maintenances
+            .into_iter()
+            .flat_map(Maintenances::regressions)
     }
 
     /// Whether the node is in a maintenance that may take it down.
     pub(crate) fn expects_downtime_of(&self, node: &NodeName) -> bool {
-        self.maintenance_of(node)
-            .is_some_and(Maintenance::expects_downtime)
+        self.current_maintenance()
+            .is_some_and(|work| work.holds(node) && work.expects_downtime())
     }
 }
 

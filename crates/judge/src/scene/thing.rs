@@ -198,10 +198,7 @@ impl NameIndex {
 
         // A maintenance can be ended even if its node or switch is gone.
         let mut nodes = node_names(scene);
-        if let Some(maintenance) = scene
-            .maintenances
-            .and_then(|maintenances| maintenances.current())
-        {
+        if let Some(maintenance) = scene.current_maintenance() {
             nodes.extend(maintenance.grant.nodes.iter().cloned());
             if let Some(switch) = &maintenance.grant.switch {
                 index.add_switch(&switch.id, &switch.name);

@@ -479,6 +479,10 @@ impl Maintenances {
         self.rollout.as_ref()
     }
 
+    pub fn open_rollout(&self) -> Option<&Rollout> {
+        self.rollout().filter(|rollout| rollout.is_open())
+    }
+
     /// The node's maintenances since the latest rollout began, newest first.
     pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Maintenance> {
         let first = self

@@ -94,10 +94,7 @@ fn attribute_to_update(
         return None;
     }
 
-    let rollout = scene
-        .maintenances
-        .and_then(Maintenances::rollout)
-        .filter(|rollout| rollout.is_open());
+    let rollout = scene.maintenances.and_then(Maintenances::open_rollout);
     Some(Regression {
         maintenance: maintenance.number,
         node: name.clone(),

@@ -59,7 +59,7 @@ pub struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     pub fn new(scene: &Scene<'_>, found: &[Finding], maintenances: &'a Maintenances) -> Self {
-        let rollout = maintenances.rollout().filter(|rollout| rollout.is_open());
+        let rollout = maintenances.open_rollout();
         let members = rollout
             .map(|rollout| rollout.nodes.as_slice())
             .unwrap_or_default();
