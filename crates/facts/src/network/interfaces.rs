@@ -26,6 +26,13 @@ pub struct Interfaces {
     pub pending: Option<Configuration>,
 }
 
+impl Interfaces {
+    /// Whether the files have a change that was not applied yet.
+    pub fn has_change(&self) -> bool {
+        self.pending.is_some() || self.current.as_ref().is_some_and(Configuration::is_edited)
+    }
+}
+
 /// The combined contents of one or more files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {

@@ -143,6 +143,15 @@ impl Outcome {
         }
     }
 
+    /// Returns the nodes that are certain to have quorum.
+    pub fn quorate_nodes(&self) -> impl Iterator<Item = &NodeName> {
+        let quorate = self
+            .partitions
+            .iter()
+            .filter(|it| it.quorate == Certainty::Yes);
+        quorate.flat_map(|partition| &partition.nodes)
+    }
+
     /// Whether some part of the cluster is quorate.
     pub fn is_quorum_kept(&self) -> Certainty {
         let answers = self.partitions.iter().map(|partition| partition.quorate);

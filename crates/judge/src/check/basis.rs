@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{CephAnswer, Request, Verdict, check, check_as_holder};
+use super::{CephAnswer, Request, Verdict, judge};
 use crate::finding::Finding;
 use crate::maintenance::record::Maintenances;
 use crate::scene::{Scene, Thresholds};
@@ -33,11 +33,6 @@ impl Basis {
     }
 
     pub fn judge(&self) -> Verdict {
-        let scene = self.scene();
-        if self.is_holder {
-            check_as_holder(&scene, &self.found, &self.request)
-        } else {
-            check(&scene, &self.found, &self.request)
-        }
+        judge(&self.scene(), &self.found, &self.request, self.is_holder)
     }
 }

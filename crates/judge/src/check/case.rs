@@ -3,7 +3,6 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
@@ -18,8 +17,8 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self};
 use health::element::Element;
-use health::state::Health;
-use health::state::{Stake, State};
+use health::element::purpose::Purpose;
+use health::state::{Health, Stake, State};
 use health::whatif::{NotKnown, WhatIf};
 use health::words::{Attribution, News, PersonAction};
 use health::world::membership::{agreed_membership, is_quorate, names};
@@ -29,9 +28,9 @@ pub(super) struct Case<'a> {
     pub(super) request: &'a Request,
     /// Whether the requester holds the maintenance for the requested nodes.
     pub(super) is_holder: bool,
-    pub(super) health: Arc<Health<'a>>,
+    pub(super) health: &'a Health<'a>,
     /// All reporting nodes.
-    pub(super) fresh_nodes: Vec<FreshNode<'a>>,
+    pub(super) fresh_nodes: &'a [FreshNode<'a>],
     /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
     pub(super) found: &'a [Finding],
@@ -53,15 +52,14 @@ impl<'a> Case<'a> {
         request: &'a Request,
         is_holder: bool,
     ) -> Self {
-        let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
         let agreed = scene.world().nodelist().map(|conf| names(conf).collect());
         Self {
             scene,
             request,
             is_holder,
-            health: Arc::clone(scene.health()),
+            health: scene.health(),
             names: agreed.unwrap_or_default(),
-            fresh_nodes,
+            fresh_nodes: &scene.world().nodes,
             found,
             unreported: rule::unreported(scene),
             what_if: OnceCell::new(),
@@ -133,7 +131,7 @@ impl<'a> Case<'a> {
             return Vec::new();
         };
 
-        let accounts = witness::accounts(witness::quorate(&self.fresh_nodes), |node| {
+        let accounts = witness::accounts(witness::quorate(self.fresh_nodes), |node| {
             let storages = node.storage().map(|storage| &storage.configured);
             let is_whole = [Family::Ha, Family::Storage].map(|family| node.is_fully_read(family));
             Some((witness::ha_content(node.ha()?), storages, is_whole))
@@ -146,7 +144,7 @@ impl<'a> Case<'a> {
         let mut evacuations = Vec::new();
         for group in groups {
             let witness = group.first().unwrap_or(&target);
-            let mut placement = Placement::new(self.scene, &self.fresh_nodes, witness);
+            let mut placement = Placement::new(self.scene, self.fresh_nodes, witness);
             evacuations.push(Evacuation {
                 outcomes: placement.evacuate(self.request, |node| self.is_out(node)),
                 witnesses: group.iter().map(|node| node.name().clone()).collect(),
@@ -168,10 +166,15 @@ impl<'a> Case<'a> {
         self.fresh_nodes.iter().find(|node| node.name() == name)
     }
 
+    pub(super) fn need_state(&self, name: &NodeName, purpose: &Purpose) -> State {
+        let need = Element::Need(name.clone(), purpose.clone());
+        self.health.state(&need)
+    }
+
     /// Whether the node is in the corosync membership. `None` if the quorate nodes disagree or none
     /// reports.
     pub(super) fn is_member(&self, id: u32) -> Option<bool> {
-        agreed_membership(&self.fresh_nodes, id)
+        agreed_membership(self.fresh_nodes, id)
     }
 
     /// Whether all reporting quorate nodes agree that the node is not a member.

@@ -12,7 +12,7 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::enumerated;
-use facts::network::interfaces::Configuration;
+use facts::network::interfaces::Interfaces;
 use facts::report::Facts as _;
 use facts::system::boot::Initrd;
 use facts::text::counted;
@@ -126,10 +126,8 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         return Claim::Checked(Some("no guest is stopped or moved".to_owned()));
     }
 
-    let mut running = Vec::new();
-    for guests in case.targets().filter_map(|node| node.guests()) {
-        running.extend(guests.here.iter().map(|guest| guest.running));
-    }
+    let guests = case.targets().flat_map(|node| node.known_guests());
+    let running = Vec::from_iter(guests.map(|guest| guest.running));
     if running.contains(&None) {
         return Claim::Unchecked(vec!["it is not known which guests run".to_owned()]);
     }
@@ -200,9 +198,7 @@ fn describe_return(case: &Case<'_>, node: &FreshNode<'_>) -> String {
             _ => "a new initrd, which is complete".to_owned(),
         });
     }
-    if let Some(files) = node.interfaces()
-        && (files.pending.is_some() || files.current.as_ref().is_some_and(Configuration::is_edited))
-    {
+    if node.interfaces().is_some_and(Interfaces::has_change) {
         exceptions.push("the simulated network files".to_owned());
     }
     let at_stake = Stake::Boot(node.name().clone());

@@ -3,7 +3,7 @@
 use super::words::{Note, OnGuests};
 use std::mem::discriminant;
 
-use super::case::{Case, Evacuation};
+use super::case::Case;
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
 use crate::finding::merge;
@@ -25,14 +25,8 @@ const MAX_LISTED: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let mut results = Vec::new();
-    for (
-        rank,
-        Evacuation {
-            witnesses,
-            outcomes,
-        },
-    ) in case.evacuations().iter().enumerate()
-    {
+    for (rank, evacuation) in case.evacuations().iter().enumerate() {
+        let (witnesses, outcomes) = (&evacuation.witnesses, &evacuation.outcomes);
         let Some(witness) = witnesses.first().and_then(|name| case.node(name)) else {
             continue;
         };
@@ -102,7 +96,7 @@ fn unmovable_guests_note(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Rea
         return None;
     }
 
-    let placement = &Placement::new(case.scene, &case.fresh_nodes, witness);
+    let placement = &Placement::new(case.scene, case.fresh_nodes, witness);
     let mut tied = Vec::new();
     for from in case.targets() {
         for guest in placement.unmanaged(from) {

@@ -36,7 +36,7 @@ struct HaReport<'a> {
 }
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingStuck> {
-    let mut witnesses = witnesses(&case.fresh_nodes);
+    let mut witnesses = witnesses(case.fresh_nodes);
     witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
     let (behind, current): (Vec<_>, Vec<_>) = witnesses
         .iter()
@@ -93,7 +93,7 @@ fn disarm_note(case: &Case<'_>) -> Option<Reason> {
         return None;
     }
 
-    let nodes = &case.fresh_nodes;
+    let nodes = case.fresh_nodes;
     let (_, ha) = health::world::ha::majority_view(nodes)?;
     let is_armed = nodes.iter().any(|node| node.watchdog() == Armed::Yes);
     let can_disarm = nodes
@@ -244,7 +244,7 @@ fn hanging_shutdown_blocker(
 
     let (words, seen) = if ha.is_disarmed() || ha.is_disarming() {
         (OnGuests::Ignored(name), "manager_status: disarm")
-    } else if lacks_master(&case.fresh_nodes, ha) {
+    } else if lacks_master(case.fresh_nodes, ha) {
         (OnGuests::NoMaster, "manager_status is no longer updated")
     } else {
         return None;
@@ -312,7 +312,7 @@ pub(super) fn ha_moves_before_shutdown(
     case: &Case<'_>,
     counts: impl Fn(&str, Option<&NodeName>) -> bool,
 ) -> bool {
-    let witnesses = witnesses(&case.fresh_nodes);
+    let witnesses = witnesses(case.fresh_nodes);
     let action = case.request.action;
     !witnesses.is_empty()
         && witnesses

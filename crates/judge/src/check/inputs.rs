@@ -30,7 +30,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     for node in case.others() {
         found.extend(missing_peer_facts_reason(case, node));
     }
-    for node in &case.fresh_nodes {
+    for node in case.fresh_nodes {
         found.extend(unknown_votes_reason(node));
     }
     for &family in Family::ALL {
@@ -128,7 +128,7 @@ fn unknown_votes_reason(node: &FreshNode<'_>) -> Option<Reason> {
 fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
     let input = Input::of(family);
     let mut nodes = Vec::new();
-    for node in &case.fresh_nodes {
+    for node in case.fresh_nodes {
         let dependence = match case.is_target(node.name()) {
             true => input.on_target,
             false => input.elsewhere,

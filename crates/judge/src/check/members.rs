@@ -86,7 +86,7 @@ fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason>
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
 fn nodelist_mismatch_reason(case: &Case<'_>) -> Option<Reason> {
-    let dispute = Topic::Nodelist.dispute(&case.fresh_nodes)?;
+    let dispute = Topic::Nodelist.dispute(case.fresh_nodes)?;
     if let Some(dissenter) = dispute.dissenter()
         && !lists_additional_node(case, dissenter)
     {

@@ -37,15 +37,12 @@ mod votes;
 mod witnesses;
 mod words;
 
-use std::collections::BTreeSet;
-
 use crate::finding::Finding;
 use crate::rule;
 use crate::scene::Scene;
 use case::Case;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
-use health::topology::Topology;
 use verdict::Proofs;
 
 pub use crate::request::answer::Answer;
@@ -98,28 +95,20 @@ fn judge(scene: &Scene<'_>, found: &[Finding], request: &Request, is_holder: boo
 /// Replaces each switch's id by its name, if that means the same switch to the topology and to the
 /// maintenance. An id from LLDP is a hardware address, which nobody recognises.
 fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
-    if request.elements.is_empty() {
-        return request.clone();
-    }
-
-    let topology = scene.world().topology();
-    let mut elements = BTreeSet::new();
-    for element in &request.elements {
-        elements
-            .insert(switch_by_name(scene, topology, element).unwrap_or_else(|| element.clone()));
-    }
+    let named = |part: &Element| switch_by_name(scene, part).unwrap_or_else(|| part.clone());
     Request {
-        elements,
+        elements: request.elements.iter().map(named).collect(),
         ..request.clone()
     }
 }
 
 /// Returns the switch under its name instead of its id, if the name is unique and matches the same
 /// maintenance.
-fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> Option<Element> {
+fn switch_by_name(scene: &Scene<'_>, element: &Element) -> Option<Element> {
     let Element::Switch(asked) = element else {
         return None;
     };
+    let topology = scene.world().topology();
     let (_, switch) = topology.switches.iter().find(|(id, _)| id.0 == *asked)?;
     let name = &switch.label;
     let named = Element::Switch(name.clone());

@@ -8,7 +8,7 @@ use super::words::{Gap, Note, OnMembers, OnReturn};
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use facts::name::NodeName;
-use facts::network::interfaces::{Configuration, LastApplied};
+use facts::network::interfaces::LastApplied;
 use facts::report::{Facts as _, Family};
 use facts::system::power::PowerState;
 use facts::system::units::UnitStart;
@@ -113,7 +113,6 @@ fn premature_reload_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reas
 fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, files, world) = (node.name(), node.interfaces()?, &case.health.world);
     let is_pending = files.pending.is_some();
-    let is_edited = files.current.as_ref().is_some_and(Configuration::is_edited);
 
     let (answer, words): (_, Words) = match &world.graph.nodes.get(name)?.change {
         Some(change) if change.is_fatal() => return None,
@@ -125,9 +124,7 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
             )
         }
         Some(_) if is_pending => (Answer::Go, Note::HarmlessChange(name).into()),
-        None if is_pending || is_edited => {
-            (Answer::Warn, OnReturn::UnpredictableEdits(name).into())
-        }
+        None if files.has_change() => (Answer::Warn, OnReturn::UnpredictableEdits(name).into()),
         _ => return None,
     };
     Some(Reason::new(answer, ReasonKind::NetworkWaits, name, words))

@@ -19,9 +19,8 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::element::purpose::Purpose;
-use health::state::Stake;
-use health::state::State;
 use health::state::proof::has_carried;
+use health::state::{Stake, State};
 use health::topology::tested::End;
 use health::topology::{Failures, Graph, PathState, PortFailure, Takeover, TakeoverKind};
 use health::whatif::{Certainty, Failure, FailureSet, LossGroup, NeedLoss, Outcome, WhatIf};
@@ -125,8 +124,8 @@ fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -
     let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
         .remaining_members()
         .partition(|name| graph.is_current(name));
-    let (purpose, nodes, is_certain) = match broken_migration_need(case, target) {
-        Some(purpose) => (purpose, vec![target], true),
+    let (purpose, nodes, answer) = match broken_migration_need(case, target) {
+        Some(purpose) => (purpose, vec![target], Answer::NoGo),
         None => {
             if others
                 .iter()
@@ -135,15 +134,13 @@ fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -
                 return None;
             }
             let purpose = broken_migration_need(case, others.first()?)?;
-            (purpose, others, silent.is_empty())
+            match silent.is_empty() {
+                true => (purpose, others, Answer::NoGo),
+                false => (purpose, others, Answer::Unknown),
+            }
         }
     };
 
-    let answer = if is_certain {
-        Answer::NoGo
-    } else {
-        Answer::Unknown
-    };
     let cause = case.cause(|_, stake| {
         matches!(stake, Stake::Need(name, own) if nodes.contains(&name) && *own == purpose)
     });
@@ -156,10 +153,7 @@ fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -
 fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
     [Purpose::Migration, Purpose::Management]
         .into_iter()
-        .find(|purpose| {
-            let need = Element::Need(name.clone(), purpose.clone());
-            case.health.state(&need) == State::Broken
-        })
+        .find(|purpose| case.need_state(name, purpose) == State::Broken)
 }
 
 /// Decides how much the loss of a network or a storage counts against the request.
@@ -208,15 +202,13 @@ fn loss_reason(
         reason.news = reason.news.to_string().into();
     } else if first.host.is_none() && first.servers.is_empty() {
         // The action takes the last path, or nobody knows the paths.
-        let is_last = first.is_certain;
+        let shared = if first.is_certain {
+            ReasonKind::VotesShort
+        } else {
+            kind
+        };
         let silent = first.nodes.iter().find(|name| case.node(name).is_none());
-        reason = reason
-            .sharing(if is_last {
-                ReasonKind::VotesShort
-            } else {
-                kind
-            })
-            .because_of(silent);
+        reason = reason.sharing(shared).because_of(silent);
     }
     reason.caused_by(case.cause(|found, stake| has_taken_spare_path(case, first, found, stake)))
 }

@@ -15,7 +15,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::{Guest, Stake, State};
 use health::topology::{Need, PathState};
-use health::whatif::{Certainty, FailureSet, WhatIf};
+use health::whatif::{FailureSet, WhatIf};
 use health::world::membership::lacks_quorum;
 
 /// What an action makes of something that is at stake, the gravest first.
@@ -154,17 +154,16 @@ impl<'a> Reliance<'a> {
             }
             // A guest that arrives has less redundancy, and no other harm. A fault of the port that
             // remains is weighed on its own.
-            _ if found.is_plain_outage && self.state(name, purpose) <= State::Degraded => None,
+            _ if found.is_plain_outage
+                && self.case.need_state(name, purpose) <= State::Degraded =>
+            {
+                None
+            }
             Purpose::Guests { .. } | Purpose::Storage(_) => {
                 self.on_destination(name, Some(purpose))
             }
             _ => self.on_destination(name, None),
         }
-    }
-
-    fn state(&self, name: &NodeName, purpose: &Purpose) -> State {
-        let need = Element::Need(name.clone(), purpose.clone());
-        self.case.health.state(&need)
     }
 
     fn on_vote(&self) -> Option<Consequence> {
@@ -183,7 +182,7 @@ impl<'a> Reliance<'a> {
         let is_sound = |link: &&Need| {
             let own = Stake::Need(name.clone(), link.purpose.clone());
             let doubt = case.cause(|found, stake| *stake == own && !found.is_plain_outage);
-            doubt.is_none() && self.state(name, &link.purpose) <= State::Degraded
+            doubt.is_none() && case.need_state(name, &link.purpose) <= State::Degraded
         };
 
         let graph = &case.health.world.graph;
@@ -232,18 +231,12 @@ fn thinned_needs(case: &Case<'_>) -> Option<BTreeMap<(NodeName, Purpose), PathSt
         .failed(&FailureSet::down(case.request.parts()))
         .ok()?;
 
-    let effects = case.health.world.graph.evaluate(&what_if.failures(&failed));
-    Some(
-        effects
-            .iter()
-            .map(|effect| {
-                (
-                    (effect.node.clone(), effect.need.purpose.clone()),
-                    effect.after,
-                )
-            })
-            .collect(),
-    )
+    let mut thinned = BTreeMap::new();
+    for effect in case.health.world.graph.evaluate(&what_if.failures(&failed)) {
+        let need = (effect.node.clone(), effect.need.purpose.clone());
+        thinned.insert(need, effect.after);
+    }
+    Some(thinned)
 }
 
 /// Whether the action would not be safe without this node, which stays up.
@@ -271,16 +264,8 @@ fn quorate_nodes_without(
     failed: &[&NodeName],
 ) -> Vec<NodeName> {
     let failed = failed.iter().map(|name| Element::Node((*name).clone()));
-    let Ok(outcome) = what_if.simulate(&FailureSet::down(case.request.parts().chain(failed)))
-    else {
-        return Vec::new();
-    };
-
-    let mut quorate = Vec::new();
-    for partition in outcome.partitions {
-        if partition.quorate == Certainty::Yes {
-            quorate.extend(partition.nodes);
-        }
+    match what_if.simulate(&FailureSet::down(case.request.parts().chain(failed))) {
+        Ok(outcome) => outcome.quorate_nodes().cloned().collect(),
+        Err(_) => Vec::new(),
     }
-    quorate
 }

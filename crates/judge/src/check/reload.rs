@@ -8,7 +8,7 @@ use super::verdict::Reason;
 use super::{Action, Request};
 use crate::request::kind::ReasonKind;
 use facts::name::NodeName;
-use facts::network::interfaces::Configuration;
+use facts::network::interfaces::Interfaces;
 use facts::report::Facts as _;
 use health::element::Element;
 use health::topology::Change;
@@ -41,9 +41,7 @@ pub(super) fn stays_up(case: &Case<'_>, name: &NodeName) -> bool {
 
 fn is_prepared(case: &Case<'_>, name: &NodeName) -> bool {
     let files = case.node(name).and_then(|node| node.interfaces());
-    files.is_some_and(|files| {
-        files.pending.is_some() || files.current.as_ref().is_some_and(Configuration::is_edited)
-    })
+    files.is_some_and(Interfaces::has_change)
 }
 
 fn is_everywhere(case: &Case<'_>) -> bool {
@@ -54,12 +52,8 @@ fn is_everywhere(case: &Case<'_>) -> bool {
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let warning =
         |words: OnReturn<'_>| Reason::warning(ReasonKind::NetworkWaits, Element::Cluster, words);
-    let unprepared = Vec::from_iter(
-        case.request
-            .nodes
-            .iter()
-            .filter(|name| !is_prepared(case, name)),
-    );
+    let mut unprepared = Vec::from_iter(&case.request.nodes);
+    unprepared.retain(|name| !is_prepared(case, name));
     if case.request.action == Action::Network && is_everywhere(case) && !unprepared.is_empty() {
         reasons.push(warning(OnReturn::NothingPrepared(&unprepared)));
     }

@@ -50,7 +50,7 @@ fn check_running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
 
 fn check_locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
-    for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+    for guest in node.known_guests() {
         let Some(lock) = guest
             .config
             .as_ref()

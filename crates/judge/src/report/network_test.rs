@@ -17,7 +17,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::proof::Proof;
 use health::topology::PortId;
-use health::whatif::{Certainty, FailureSet, Outcome, WhatIf};
+use health::whatif::{FailureSet, WhatIf};
 use health::world::port::Signal;
 
 /// The time that spanning tree on a switch can take to forward on a new link.
@@ -131,15 +131,7 @@ fn can_spare(what_if: &mut WhatIf, (node, port): &PortId) -> bool {
         .any(|loss| loss.is_vital || matches!(loss.purpose, Purpose::Storage(_)));
     !is_harmful
         && after.fencing.is_empty()
-        && count_quorate_nodes(&after) >= count_quorate_nodes(&before).max(1)
-}
-
-fn count_quorate_nodes(outcome: &Outcome) -> usize {
-    let quorate = outcome
-        .partitions
-        .iter()
-        .filter(|partition| partition.quorate == Certainty::Yes);
-    quorate.map(|partition| partition.nodes.len()).sum()
+        && after.quorate_nodes().count() >= before.quorate_nodes().count().max(1)
 }
 
 /// Sums up the current results of the echo and frame tests on all nodes.

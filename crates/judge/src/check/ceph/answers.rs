@@ -109,9 +109,4 @@ pub(super) fn interpret_answer<'a>(scene: &Scene<'_>, answer: &'a CephAnswer) ->
     }
 }
 
-/// The age of the answer, for use in evidence.
-pub(super) fn age_ms(scene: &Scene<'_>, answer: &CephAnswer) -> u64 {
-    scene.now.mono_ms.saturating_sub(answer.asked_at_ms)
-}
-
 pub(super) const FAMILY: Family = Family::Ceph;

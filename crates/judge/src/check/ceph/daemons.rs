@@ -13,10 +13,8 @@ use facts::report::{Facts as _, Family};
 #[derive(Debug, Default)]
 pub(super) struct DaemonList<'a> {
     daemons: Vec<&'a Daemon>,
-    /// Whether the list is complete: at least one node's list agrees with Ceph's maps, and no
-    /// node's maps count a daemon that is in no list.
-    pub(super) is_whole: bool,
-    /// The number of nodes whose own list agrees with Ceph's maps.
+    /// The number of nodes whose own list agrees with Ceph's maps, or 0 if any node's maps count a
+    /// daemon that is in no list. The union is complete unless this is 0.
     pub(super) whole_lists: usize,
     /// The reason why the list is incomplete, from the first node by name that has a gap.
     pub(super) gap: Option<String>,
@@ -25,7 +23,7 @@ pub(super) struct DaemonList<'a> {
 impl<'a> DaemonList<'a> {
     pub(super) fn from_case(case: &'a Case<'_>) -> Self {
         let mut listing = Self::default();
-        for node in &case.fresh_nodes {
+        for node in case.fresh_nodes {
             let Some(ceph) = node.ceph() else { continue };
             listing.daemons.extend(ceph.daemons.iter().flatten());
 
@@ -35,10 +33,7 @@ impl<'a> DaemonList<'a> {
                 Some("a part of Ceph's state could not be read".to_owned())
             };
             match gap {
-                None => {
-                    listing.is_whole = true;
-                    listing.whole_lists += 1;
-                }
+                None => listing.whole_lists += 1,
                 Some(gap) if listing.gap.is_none() => {
                     listing.gap = Some(format!("{gap}, reports {}", node.name()));
                 }
@@ -47,7 +42,7 @@ impl<'a> DaemonList<'a> {
         }
 
         if let Some(gap) = listing.why_union_is_incomplete(case) {
-            listing.is_whole = false;
+            listing.whole_lists = 0;
             listing.gap = Some(gap);
         }
         listing

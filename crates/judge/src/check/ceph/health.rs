@@ -7,7 +7,7 @@ use crate::check::witnesses::merge_witness_reasons;
 use crate::check::words::OnCeph;
 use crate::request::kind::ReasonKind;
 use crate::rule::names::CEPH_WARNING;
-use facts::proxmox::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
+use facts::proxmox::ceph::{Ceph, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
@@ -15,7 +15,7 @@ use health::words::Words;
 use health::world::ceph::is_usual;
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
-    let witnesses = witness::of_ceph(&case.fresh_nodes, has_health);
+    let witnesses = witness::of_ceph(case.fresh_nodes, has_health);
     if witnesses.is_empty() {
         return vec![Reason::warning(
             ReasonKind::CephHealth,
@@ -32,7 +32,7 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
 
 /// Returns a reason for each Ceph health check that is raised in this node's report.
 fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
-    let Some(health) = health_of(node) else {
+    let Some(health) = node.ceph().and_then(|ceph| ceph.health.as_ref()) else {
         return Vec::new();
     };
 
@@ -85,8 +85,4 @@ fn has_health(ceph: &Ceph) -> bool {
     ceph.health
         .as_ref()
         .is_some_and(|health| health.status.is_some())
-}
-
-fn health_of<'a>(node: &'a FreshNode<'_>) -> Option<&'a CephHealth> {
-    node.ceph()?.health.as_ref()
 }

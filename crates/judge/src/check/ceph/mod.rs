@@ -13,7 +13,7 @@ mod stopped;
 use super::words::{Note, OnCeph, OnReadings};
 
 use crate::scene::{CephAnswer, CephQuestion};
-use answers::{AnswerState, FAMILY, age_ms, interpret_answer, latest_answers, nodes_with_ceph};
+use answers::{AnswerState, FAMILY, interpret_answer, latest_answers, nodes_with_ceph};
 pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 use daemons::DaemonList;
 
@@ -47,7 +47,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     for mut reason in found {
         // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
         if reason.answer == Answer::Unknown
-            && let Some(dispute) = Topic::CephDaemons.dispute(&case.fresh_nodes)
+            && let Some(dispute) = Topic::CephDaemons.dispute(case.fresh_nodes)
         {
             reason = with_dispute(reason, &dispute);
         }
@@ -55,7 +55,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     }
 
     let mut warnings = Vec::new();
-    for node in witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some()) {
+    for node in witness::of_ceph(case.fresh_nodes, |ceph| ceph.daemons.is_some()) {
         if let Some(ceph) = node.ceph() {
             let warning = last_manager_warning(case, &DaemonList::of(ceph));
             warnings.push((node.name(), Vec::from_iter(warning)));
@@ -85,7 +85,7 @@ fn with_origin(case: &Case<'_>, reason: Reason) -> Reason {
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
 /// Two complete lists from other nodes make up for that.
 fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
-    if listing.is_whole && listing.whole_lists >= witness::NEEDED {
+    if listing.whole_lists >= witness::NEEDED {
         return Vec::new();
     }
 
@@ -106,7 +106,7 @@ fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reaso
 /// Returns a reason if the list of Ceph daemons is needed but incomplete, because Ceph must be
 /// asked about all daemons.
 fn incomplete_list_reason(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
-    if listing.is_whole || !can_affect_daemons(case) {
+    if listing.whole_lists > 0 || !can_affect_daemons(case) {
         return None;
     }
 
@@ -128,7 +128,7 @@ fn can_affect_daemons(case: &Case<'_>) -> bool {
         return false;
     }
 
-    let nodes = &case.fresh_nodes;
+    let nodes = case.fresh_nodes;
     nodes.iter().any(|node| node.ceph().is_some())
         || !nodes.iter().any(|node| node.is_absent(FAMILY))
 }
@@ -218,7 +218,7 @@ fn answer_evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonE
         node: answer.node.clone(),
         family: FAMILY,
         words: format!("{}: {words}", answer.question),
-        age_ms: age_ms(case.scene, answer),
+        age_ms: case.scene.now.mono_ms.saturating_sub(answer.asked_at_ms),
     }
 }
 

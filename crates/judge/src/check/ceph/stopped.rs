@@ -12,7 +12,6 @@ use crate::scene::{CephDaemons, CephQuestion};
 use facts::proxmox::ceph::{Ceph, Daemon, DaemonKind};
 use facts::report::Facts as _;
 use health::cluster::witness;
-use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::State;
 use health::world::ceph::{count_osds_not_up, is_in_quorum, osds_down};
@@ -22,7 +21,7 @@ pub(super) fn evaluate(
     listing: &DaemonList<'_>,
     questions: &[CephQuestion],
 ) -> Vec<Reason> {
-    let witnesses = witness::of_ceph(&case.fresh_nodes, |_| true);
+    let witnesses = witness::of_ceph(case.fresh_nodes, |_| true);
     let reports: Vec<&Ceph> = witnesses.iter().filter_map(|node| node.ceph()).collect();
 
     let mut reasons = Vec::new();
@@ -171,9 +170,7 @@ fn is_cut_off(case: &Case<'_>, daemon: &Daemon) -> bool {
     if daemon.kind == DaemonKind::Osd {
         networks.push(Purpose::CephCluster);
     }
-    networks.into_iter().any(|network| {
-        case.health
-            .state(&Element::Need(node.name().clone(), network))
-            == State::Broken
-    })
+    networks
+        .into_iter()
+        .any(|network| case.need_state(node.name(), &network) == State::Broken)
 }
