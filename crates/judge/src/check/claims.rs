@@ -23,49 +23,29 @@ use health::words::day;
 pub(super) enum Claim {
     /// The evidence is complete. The text follows the notes that form the promise's line.
     Checked(Option<String>),
-    /// Evidence is missing. The lines say which. There are none if a reason does.
-    Unchecked(Vec<String>),
+    /// Evidence is missing. The text says which, unless a reason does.
+    Unchecked(Option<String>),
 }
 
-impl Default for Claim {
-    fn default() -> Self {
-        Self::Unchecked(Vec::new())
-    }
-}
+pub(super) fn claim<Members>(
+    promise: Promise,
+    case: &Case<'_>,
+    proofs: &Proofs<Members>,
+    reasons: &[Reason],
+) -> Claim {
+    // The checks of the targets find nothing wrong with a node that does not report.
+    let all_report = !case.request.is_empty() && case.targets().count() == case.request.nodes.len();
 
-/// The claim for each promise. By default nothing is checked.
-#[derive(Default)]
-pub(super) struct Claims {
-    pub(super) quorum: Claim,
-    pub(super) network: Claim,
-    pub(super) guests: Claim,
-    pub(super) next_boot: Claim,
-}
-
-impl Claims {
-    pub(super) fn new<Members>(
-        case: &Case<'_>,
-        proofs: &Proofs<Members>,
-        reasons: &[Reason],
-    ) -> Self {
-        let request = case.request;
-        // The checks of the targets find nothing wrong with a node that does not report.
-        let all_report = !request.is_empty() && case.targets().count() == request.nodes.len();
-
-        let mut claims = Self::default();
-        if proofs.votes.is_some() && proofs.members.is_some() {
-            claims.quorum = Claim::Checked(None);
+    match promise {
+        Promise::Quorum if proofs.votes.is_some() && proofs.members.is_some() => {
+            Claim::Checked(None)
         }
-        if all_report && proofs.ceph.is_some() {
-            claims.network = network_claim(case, reasons);
+        Promise::Network if all_report && proofs.ceph.is_some() => network_claim(case, reasons),
+        Promise::Guests if all_report && proofs.tasks.is_some() && proofs.ha.is_some() => {
+            guests_claim(case, reasons)
         }
-        if all_report && proofs.tasks.is_some() && proofs.ha.is_some() {
-            claims.guests = guests_claim(case, reasons);
-        }
-        if all_report && proofs.returns.is_some() {
-            claims.next_boot = next_boot_claim(case);
-        }
-        claims
+        Promise::Return if all_report && proofs.returns.is_some() => next_boot_claim(case),
+        _ => Claim::Unchecked(None),
     }
 }
 
@@ -75,7 +55,7 @@ fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         && !has_reason(reasons, ReasonKind::ReadingMissing)
         && are_targets_traced(case);
     if !is_known {
-        return Claim::Unchecked(vec!["the paths of some nodes are not known".to_owned()]);
+        return Claim::Unchecked(Some("the paths of some nodes are not known".to_owned()));
     }
 
     if has_reason(reasons, ReasonKind::CephOk)
@@ -117,9 +97,9 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         .iter()
         .any(|reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo);
     if is_network_lost {
-        return Claim::Unchecked(vec![
+        return Claim::Unchecked(Some(
             "guests may depend on what the nodes would lose".to_owned(),
-        ]);
+        ));
     }
 
     if request.nodes.is_empty() || !request.action.stops_guests() {
@@ -129,7 +109,7 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let guests = case.targets().flat_map(|node| node.known_guests());
     let running = Vec::from_iter(guests.map(|guest| guest.running));
     if running.contains(&None) {
-        return Claim::Unchecked(vec!["it is not known which guests run".to_owned()]);
+        return Claim::Unchecked(Some("it is not known which guests run".to_owned()));
     }
 
     let is_described = reasons
@@ -151,9 +131,9 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
     }
 
     if case.has_stranded_target() {
-        return Claim::Unchecked(vec![
+        return Claim::Unchecked(Some(
             "the problem that it has now can outlast the work".to_owned(),
-        ]);
+        ));
     }
 
     let mut unread = Vec::new();
@@ -166,7 +146,7 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
     }
     if !unread.is_empty() {
         let line = format!("too little is known about the {}", enumerated(unread));
-        return Claim::Unchecked(vec![line]);
+        return Claim::Unchecked(Some(line));
     }
 
     if !case.request.action.stops_guests() {

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::claims::{Claim, Claims};
+use super::claims::Claim;
 use super::verdict::Reason;
 use crate::request::answer::Answer;
 use crate::request::kind::{NoteStyle, Scope};
@@ -70,25 +70,20 @@ impl Reason {
     }
 }
 
-pub(super) fn lines(claims: &Claims, reasons: &[Reason]) -> Vec<PromiseLine> {
-    vec![
-        line(Promise::Quorum, &claims.quorum, reasons),
-        line(Promise::Network, &claims.network, reasons),
-        line(Promise::Guests, &claims.guests, reasons),
-        line(Promise::Return, &claims.next_boot, reasons),
-    ]
+impl Promise {
+    pub(super) const ALL: [Self; 4] = [Self::Quorum, Self::Network, Self::Guests, Self::Return];
 }
 
-fn line(promise: Promise, claim: &Claim, reasons: &[Reason]) -> PromiseLine {
+pub(super) fn line(promise: Promise, claim: Claim, reasons: &[Reason]) -> PromiseLine {
     let own = reasons.iter().filter(|it| it.promise() == Some(promise));
     let worst = own.clone().map(|reason| reason.answer).max();
     let (answer, lines) = match claim {
         _ if worst > Some(Answer::Go) => (worst, Vec::new()),
-        Claim::Unchecked(why) => (None, why.clone()),
+        Claim::Unchecked(why) => (None, Vec::from_iter(why)),
         Claim::Checked(more) => {
             let notes = own.filter(|reason| reason.is_for_line());
             let notes = notes.map(|note| note.news.cause.clone());
-            (Some(Answer::Go), notes.chain(more.clone()).collect())
+            (Some(Answer::Go), notes.chain(more).collect())
         }
     };
     PromiseLine {

@@ -5,8 +5,8 @@ use std::fmt;
 
 use super::blocks::{self, Origin, Visibility};
 use super::case::Case;
-use super::claims::Claims;
-use super::promises::{self, PromiseLine};
+use super::claims::{Claim, claim};
+use super::promises::{self, Promise, PromiseLine};
 use super::words::Gap;
 use super::{Request, ceph, ha, inputs, maintenances, members, next_boot, tasks, votes};
 use crate::finding::Finding;
@@ -250,9 +250,10 @@ impl Verdict {
         maintenance: Option<&maintenances::NobodyElse>,
         reasons: Vec<Reason>,
     ) -> Self {
-        let claims = Claims::new(case, proofs, &reasons);
         let votes = maintenance.and(proofs.complete());
-        Self::from_reasons(case.request, votes, &claims, reasons)
+        Self::from_reasons(case.request, votes, reasons, |promise, reasons| {
+            claim(promise, case, proofs, reasons)
+        })
     }
 
     /// Builds a verdict from one node's own report. `caveat` is the reason that states this
@@ -263,12 +264,16 @@ impl Verdict {
         caveat: Reason,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        let claims = Claims::new(case, proofs, &reasons);
         reasons.push(Reason {
             answer: Answer::Warn,
             ..caveat
         });
-        Self::from_reasons(case.request, proofs.complete(), &claims, reasons)
+        Self::from_reasons(
+            case.request,
+            proofs.complete(),
+            reasons,
+            |promise, reasons| claim(promise, case, proofs, reasons),
+        )
     }
 
     /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
@@ -276,8 +281,8 @@ impl Verdict {
     fn from_reasons(
         request: &Request,
         votes: Option<&votes::EnoughVotes>,
-        claims: &Claims,
         mut reasons: Vec<Reason>,
+        claim: impl Fn(Promise, &[Reason]) -> Claim,
     ) -> Self {
         let gaps = reasons.extract_if(.., |reason| reason.kind == ReasonKind::NotChecked);
         let not_checked = Vec::from_iter(gaps.map(|gap| gap.news.cause));
@@ -295,6 +300,7 @@ impl Verdict {
             Some(first) => first.news.to_string(),
             None => votes.map(ToString::to_string).unwrap_or_default(),
         };
+        let line = |promise| promises::line(promise, claim(promise, &reasons), &reasons);
 
         Self {
             id: None,
@@ -302,7 +308,7 @@ impl Verdict {
             request: request.clone(),
             headline: headline(request, answer),
             summary,
-            promises: promises::lines(claims, &reasons),
+            promises: Promise::ALL.map(line).into(),
             not_checked,
             reasons,
             valid_ms: VALID_MS,
@@ -315,7 +321,7 @@ impl Verdict {
         let reason = Reason::missing(why.kind, Element::Cluster, words);
         Self {
             valid_ms: 0,
-            ..Self::from_reasons(request, None, &Claims::default(), vec![reason])
+            ..Self::from_reasons(request, None, vec![reason], |_, _| Claim::Unchecked(None))
         }
     }
 
