@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::maintenance::record::{
-    Maintenance, MaintenanceState, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
+    Maintenance, MaintenanceState, MaintenanceStep, Maintenances, Number,
 };
 use crate::maintenance::recovery::{differences, regression};
 use crate::scene::{Scene, is_running};
@@ -32,13 +32,13 @@ struct Timers {
 }
 
 impl CanaryWatch {
-    /// Returns the transitions that record new damage by updates, and the final comparison of
-    /// maintenances that are over.
+    /// Returns the steps that record new damage by updates, and the final comparison of maintenances
+    /// that are over, each with its maintenance.
     pub(super) fn update(
         &mut self,
         maintenances: &Maintenances,
         scene: &Scene<'_>,
-    ) -> Vec<MaintenanceTransition> {
+    ) -> Vec<(Number, MaintenanceStep)> {
         if !self.has_started {
             for maintenance in maintenances.over() {
                 if awaits_comparison(maintenances, maintenance, scene) {
@@ -51,7 +51,7 @@ impl CanaryWatch {
             self.maintenances.entry(maintenance.number).or_default();
         }
 
-        let mut transitions = Vec::new();
+        let mut all = Vec::new();
         self.maintenances.retain(|number, timers| {
             let Some(maintenance) = maintenances.numbered(*number) else {
                 return false;
@@ -68,16 +68,10 @@ impl CanaryWatch {
                 }
             }
 
-            for step in steps {
-                transitions.push(MaintenanceTransition {
-                    number: maintenance.number,
-                    at_unix_ms: scene.now.unix_ms,
-                    step,
-                });
-            }
+            all.extend(steps.into_iter().map(|step| (*number, step)));
             !is_final
         });
-        transitions
+        all
     }
 }
 

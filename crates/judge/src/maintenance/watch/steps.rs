@@ -40,52 +40,43 @@ impl MaintenanceWatch {
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Vec<MaintenanceTransition> {
-        let mut others = Vec::new();
+        let mut steps = Vec::new();
+        match maintenances.current() {
+            Some(maintenance) => {
+                let number = maintenance.number;
+                if self.maintenance != number {
+                    self.reset_timers(number);
+                }
+                if scene.now.unix_ms >= maintenance.until_unix_ms() && !maintenance.is_overdue {
+                    steps.push((number, MaintenanceStep::Overdue));
+                }
+                for step in self.next_steps(maintenance, found, scene) {
+                    steps.push((number, step));
+                }
+            }
+            None => self.reset_timers(0),
+        }
+
         if let Some(step) = self.rollout.update(maintenances, found, scene) {
-            others.push(MaintenanceTransition {
-                number: 0,
-                at_unix_ms: scene.now.unix_ms,
-                step: MaintenanceStep::Rollout(step),
-            });
+            steps.push((0, MaintenanceStep::Rollout(step)));
         }
         // A regression comes last, because it outdates the rollout's news.
-        others.extend(self.canary.update(maintenances, scene));
+        steps.extend(self.canary.update(maintenances, scene));
 
-        let Some(maintenance) = maintenances.current() else {
-            self.reset_timers();
-            return others;
+        let dated = |(number, step)| MaintenanceTransition {
+            number,
+            at_unix_ms: scene.now.unix_ms,
+            step,
         };
-        if self.maintenance != maintenance.number {
-            self.reset_timers();
-            self.maintenance = maintenance.number;
-        }
-
-        let mut steps = Vec::new();
-        if scene.now.unix_ms >= maintenance.until_unix_ms() && !maintenance.is_overdue {
-            steps.push(MaintenanceStep::Overdue);
-        }
-        steps.extend(self.next_steps(maintenance, found, scene));
-
-        let mut transitions = Vec::new();
-        for step in steps {
-            transitions.push(MaintenanceTransition {
-                number: maintenance.number,
-                at_unix_ms: scene.now.unix_ms,
-                step,
-            });
-        }
-        transitions.extend(others);
-        transitions
+        steps.into_iter().map(dated).collect()
     }
 
-    /// Resets the timers of the current maintenance.
-    fn reset_timers(&mut self) {
-        self.maintenance = 0;
-        (
-            self.healthy_since_ms,
-            self.blocked_since_ms,
-            self.checked_at_ms,
-        ) = (None, None, None);
+    /// Starts the timers anew, for this maintenance.
+    fn reset_timers(&mut self, maintenance: Number) {
+        self.maintenance = maintenance;
+        self.healthy_since_ms = None;
+        self.blocked_since_ms = None;
+        self.checked_at_ms = None;
     }
 
     /// Returns how long everything has been as healthy as before the maintenance.
@@ -122,13 +113,8 @@ impl MaintenanceWatch {
             .well_for_ms(now_ms)
             .is_some_and(|ms| ms >= maintenance.settles_ms());
 
-        let TargetState {
-            is_away,
-            has_left,
-            is_back,
-            is_done,
-        } = TargetState::from_maintenance(maintenance, scene);
-        if has_left || !is_unused(scene, maintenance) {
+        let target = TargetState::from_maintenance(maintenance, scene);
+        if target.has_left || !is_unused(scene, maintenance) {
             self.blocked_since_ms = None;
         } else if let Some(withdrawn) = self.withdraw_if_objection_lasts(maintenance, found, scene)
         {
@@ -136,14 +122,14 @@ impl MaintenanceWatch {
         }
 
         match maintenance.state {
-            MaintenanceState::Granted | MaintenanceState::Withdrawn if has_left => {
+            MaintenanceState::Granted | MaintenanceState::Withdrawn if target.has_left => {
                 vec![MaintenanceStep::Departed]
             }
-            MaintenanceState::Departed if is_back => vec![MaintenanceStep::Back],
-            MaintenanceState::Back | MaintenanceState::Settled if is_away => {
+            MaintenanceState::Departed if target.is_back => vec![MaintenanceStep::Back],
+            MaintenanceState::Back | MaintenanceState::Settled if target.is_away => {
                 vec![MaintenanceStep::Departed]
             }
-            MaintenanceState::Back if has_settled => settling_steps(maintenance, is_done),
+            MaintenanceState::Back if has_settled => settling_steps(maintenance, target.is_done),
             MaintenanceState::Settled if !is_well => vec![MaintenanceStep::Back],
             MaintenanceState::Granted
             | MaintenanceState::Withdrawn
