@@ -485,10 +485,7 @@ impl Maintenances {
 
     /// The node's maintenances since the latest rollout began, newest first.
     pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Maintenance> {
-        let first = self
-            .rollout
-            .as_ref()
-            .map(|rollout| rollout.first_maintenance);
+        let first = self.rollout().map(|rollout| rollout.first_maintenance);
         let all = self.current.iter().chain(self.over.iter().rev());
         all.filter(move |maintenance| {
             first.is_some_and(|first| maintenance.number >= first) && maintenance.holds(node)

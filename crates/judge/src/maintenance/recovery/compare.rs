@@ -7,7 +7,9 @@ use super::elements::Recovery;
 use super::inventory::{altname_of, inventory, last_versions, match_cards};
 use super::{has_rebooted, is_member};
 use crate::maintenance::record::canary::Regression;
-use crate::maintenance::record::{CardState, Difference, Inventory, Maintenance, Maintenances};
+use crate::maintenance::record::{
+    CardState, Difference, HealthBefore, Inventory, Maintenance, Maintenances,
+};
 use crate::request::Action;
 use crate::scene::Scene;
 use facts::name::NodeName;
@@ -163,6 +165,7 @@ fn upgraded_packages<'a>(
 struct Comparison<'a> {
     scene: &'a Scene<'a>,
     node: FreshNode<'a>,
+    before: &'a HealthBefore,
     old: &'a Inventory,
     maintenance: &'a Maintenance,
     now: Inventory,
@@ -172,14 +175,13 @@ struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     fn new(scene: &'a Scene<'a>, maintenance: &'a Maintenance, name: &NodeName) -> Option<Self> {
         let (node, before) = (scene.node(name)?, maintenance.grant.before.get(name)?);
-        let old = before.inventory.as_ref()?;
-        let has_rebooted = has_rebooted(scene, maintenance, name);
         Some(Self {
             scene,
-            old,
+            before,
+            old: before.inventory.as_ref()?,
             maintenance,
             now: inventory(&node)?,
-            has_rebooted,
+            has_rebooted: has_rebooted(scene, maintenance, name),
             node,
         })
     }
@@ -188,13 +190,9 @@ impl<'a> Comparison<'a> {
     fn broken_needs(&self) -> BTreeSet<Purpose> {
         let mut broken = BTreeSet::new();
         let name = self.node.name();
-        let Some(before) = self.maintenance.grant.before.get(name) else {
-            return broken;
-        };
-
-        let recovery = Recovery::new(self.scene, &self.node, before, Action::Reboot);
+        let recovery = Recovery::new(self.scene, &self.node, self.before, Action::Reboot);
         for element in recovery.lost_elements() {
-            let status = recovery.health.status(&element);
+            let status = self.scene.health().status(&element);
             match element {
                 Element::Need(_, Purpose::Gateway) if status.is_absent => {
                     broken.insert(Purpose::Gateway);
@@ -289,14 +287,11 @@ impl<'a> Comparison<'a> {
 
         let mut differences = Vec::new();
         for (sentences, is_loss) in [(losses, true), (notes, false)] {
-            for sentence in sentences {
-                let node = self.node.name().clone();
-                differences.push(Difference {
-                    node,
-                    sentence,
-                    is_loss,
-                });
-            }
+            differences.extend(sentences.into_iter().map(|sentence| Difference {
+                node: self.node.name().clone(),
+                sentence,
+                is_loss,
+            }));
         }
         differences.truncate(MAX_DIFFERENCES);
         differences

@@ -1,7 +1,6 @@
 //! Compares the elements that served a node before its maintenance with their present health.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use facts::name::list::listed;
 use facts::name::{IfaceName, LinkNumber, NodeName};
@@ -9,7 +8,6 @@ use facts::report::Facts as _;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::element::purpose::Purpose;
-use health::state::{CephCounts, Health};
 
 use super::inventory::{cards, match_cards};
 use super::{guests, is_member};
@@ -20,7 +18,6 @@ use crate::scene::Scene;
 /// One node's saved health, beside its present health.
 pub(super) struct Recovery<'a> {
     scene: &'a Scene<'a>,
-    pub(super) health: Arc<Health<'a>>,
     node: &'a FreshNode<'a>,
     before: &'a HealthBefore,
     action: Action,
@@ -35,7 +32,6 @@ impl<'a> Recovery<'a> {
     ) -> Self {
         Self {
             scene,
-            health: Arc::clone(scene.health()),
             node,
             before,
             action,
@@ -49,7 +45,7 @@ impl<'a> Recovery<'a> {
         let mut lost = Vec::new();
         for element in &self.before.serving {
             let element = with_present_name(element, &renamed);
-            if !self.health.serves(&element) && self.must_return(&element) {
+            if !self.scene.health().serves(&element) && self.must_return(&element) {
                 lost.push(element);
             }
         }
@@ -86,7 +82,7 @@ impl<'a> Recovery<'a> {
                     && !self.is_absent(element)
             }
             Element::Guest(id) => {
-                self.action.stops_guests() && guests::should_be_running(self.scene, name, *id)
+                self.action.stops_guests() && guests::should_be_running(self.scene, self.node, *id)
             }
             Element::Need(_, purpose) => self.must_need_return(element, purpose),
             Element::Clock(_) | Element::Lrm(_) => true,
@@ -101,25 +97,25 @@ impl<'a> Recovery<'a> {
         match purpose {
             Purpose::Gateway => true,
             Purpose::Qdevice => {
-                let nodes = Vec::from_iter(self.scene.nodes());
-                witness::running_conf(&nodes).is_none_or(|conf| conf.quorum.device.is_some())
+                let conf = witness::running_conf(&self.scene.world().nodes);
+                conf.is_none_or(|conf| conf.quorum.device.is_some())
             }
             // A server that no guest uses, such as one for backups, may be asleep.
             Purpose::Storage(id) => {
-                guests::is_storage_wanted(self.scene, name, id)
-                    || self.health.lacks_path(name, purpose)
+                guests::is_storage_wanted(self.scene, self.node, id)
+                    || self.scene.health().lacks_path(name, purpose)
             }
             // A network change can remove a bridge or a VLAN that no guest here uses.
             Purpose::Guests { .. } if self.action == Action::Network => {
-                self.health.lacks_path(name, purpose)
+                self.scene.health().lacks_path(name, purpose)
             }
-            Purpose::Guests { .. } => self.health.is_guest_network(purpose),
+            Purpose::Guests { .. } => self.scene.health().is_guest_network(purpose),
             _ => !self.is_absent(need),
         }
     }
 
     fn is_absent(&self, element: &Element) -> bool {
-        self.health.status(element).is_absent
+        self.scene.health().status(element).is_absent
     }
 
     /// Returns a sentence for each lost element, but only one for each corosync link.
@@ -149,7 +145,7 @@ impl<'a> Recovery<'a> {
     fn describe_lost_element(&self, element: &Element) -> String {
         let name = self.node.name();
         if let Element::Guest(id) = element {
-            let guest = self.health.guest(*id);
+            let guest = self.scene.health().guest(*id);
             let guest = guest.map_or_else(|| element.to_string(), |guest| guest.to_string());
             return format!("{guest} of {name} is not reported running yet");
         }
@@ -157,7 +153,7 @@ impl<'a> Recovery<'a> {
             return format!("{name} does not have the qdevice's vote yet");
         }
 
-        match self.health.status(element).problems().first() {
+        match self.scene.health().status(element).problems().first() {
             Some(problem) if !self.is_absent(element) => {
                 format!("{element} is not back yet: {problem}")
             }
@@ -167,14 +163,12 @@ impl<'a> Recovery<'a> {
 
     /// Describes the cards that have a link, but no longer belong to their bond.
     pub(super) fn describe_cards_outside_bonds(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        let Some(old) = self.before.inventory.as_ref() else {
-            return sentences;
+        let inventory = self.before.inventory.as_ref();
+        let Some(old) = inventory.filter(|_| self.action != Action::Network) else {
+            return Vec::new();
         };
-        if self.action == Action::Network {
-            return sentences;
-        }
 
+        let mut sentences = Vec::new();
         let present = cards(self.node).unwrap_or_default();
         let matched = match_cards(&old.cards, &present);
         for card in old.cards.iter().filter(|card| card.is_up) {
@@ -193,13 +187,10 @@ impl<'a> Recovery<'a> {
     /// Describes how Ceph's counters are worse than before.
     pub(super) fn describe_ceph_recovery(&self) -> Vec<String> {
         let name = self.node.name();
-        let CephCounts {
-            osds_up,
-            unclean_pgs,
-        } = self.health.ceph_counts(name);
+        let now = self.scene.health().ceph_counts(name);
 
         let mut sentences = Vec::new();
-        match (self.before.ceph.osds_up, osds_up) {
+        match (self.before.ceph.osds_up, now.osds_up) {
             (Some(before), Some(up)) if up < before => {
                 sentences.push(format!("{up} OSDs are up, of {before} before"));
             }
@@ -207,7 +198,7 @@ impl<'a> Recovery<'a> {
             _ => {}
         }
 
-        match (self.before.ceph.unclean_pgs, unclean_pgs) {
+        match (self.before.ceph.unclean_pgs, now.unclean_pgs) {
             (Some(before), Some(unclean)) if unclean > before => {
                 let left = unclean.saturating_sub(before);
                 sentences.push(format!("{left} placement groups are still recovering"));

@@ -27,8 +27,7 @@ pub fn arrival(
     to: &NodeName,
     ids: &[String],
 ) -> Arrival {
-    let nodes = Vec::from_iter(scene.nodes());
-    let Some(node) = nodes.iter().find(|node| node.name() == to) else {
+    let Some(node) = scene.world().node(to) else {
         return Arrival::default();
     };
 
@@ -38,7 +37,7 @@ pub fn arrival(
     let mut answered = Vec::from_iter(here.map(|guest| guest.service_id()));
     answered.retain(|id| ids.contains(id));
 
-    let placement = Placement::new(scene, &nodes, node);
+    let placement = Placement::new(scene, &scene.world().nodes, node);
     let mut paths = ids.iter().flat_map(|id| placement.unproven_on(id, to));
     let doubt = paths.find(|path| !progress.accepts_unproven && placement.is_doubtful(path));
     Arrival { answered, doubt }

@@ -30,7 +30,6 @@ pub struct PlannedGuest {
     pub returns_first: bool,
     /// The unproven paths of its move that no guest tries.
     pub(super) unproven: Vec<Unproven>,
-    move_obstacle: Option<Obstacle>,
 }
 
 impl PlannedGuest {
@@ -41,12 +40,7 @@ impl PlannedGuest {
             Some(drained) => matches!(drained.fate, Fate::Moves(_)),
             None => !self.outcome.has_ha && !self.destinations.nodes.is_empty(),
         };
-        has_destination && self.move_obstacle.is_none()
-    }
-
-    /// Returns what speaks against such a move.
-    pub fn move_obstacle(&self) -> Option<&Obstacle> {
-        self.move_obstacle.as_ref()
+        has_destination && self.move_obstacle().is_none()
     }
 
     /// Returns the nodes at which an evacuation can leave it.
@@ -57,9 +51,9 @@ impl PlannedGuest {
         }
     }
 
-    /// Finds what speaks against moving the guest unattended. An earlier failed migration does not
+    /// Returns what speaks against moving the guest unattended. An earlier failed migration does not
     /// count.
-    fn find_move_obstacle(&self) -> Option<Obstacle> {
+    pub fn move_obstacle(&self) -> Option<Obstacle> {
         let obstacle = match &self.drained {
             Some(drained) => &drained.obstacle,
             None => &self.destinations.obstacle,
@@ -110,12 +104,11 @@ impl PlannedGuest {
 
 /// Returns the running guests of a node. Empty if it does not report.
 pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Vec<PlannedGuest> {
-    let nodes = Vec::from_iter(scene.nodes());
-    let Some(node) = nodes.iter().find(|node| node.name() == name) else {
+    let Some(node) = scene.world().node(name) else {
         return Vec::new();
     };
 
-    let mut placement = Placement::new(scene, &nodes, node);
+    let mut placement = Placement::new(scene, &scene.world().nodes, node);
     let request = Request::of_nodes([name.clone()], Action::Upgrade);
     let outcomes = placement.evacuate(&request, |node| is_member(scene, node) == Some(false));
     let mut destinations = placement.destinations(node, &progress.updated());
@@ -130,7 +123,6 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
             tries: Vec::new(),
             returns_first: false,
             unproven: Vec::new(),
-            move_obstacle: None,
         };
         let nodes = guest.possible_nodes().iter();
         let paths = nodes.flat_map(|to| placement.unproven_on(&guest.outcome.id, to));
@@ -138,13 +130,12 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
         planned.push(guest);
     }
 
-    let booted = first_moves::newly_booted(&nodes, progress);
+    let booted = first_moves::newly_booted(&scene.world().nodes, progress);
     first_moves::plan(&placement, node, &booted, &mut planned);
-    for guest in &mut planned {
-        if progress.accepts_unproven {
+    if progress.accepts_unproven {
+        for guest in &mut planned {
             guest.unproven.clear();
         }
-        guest.move_obstacle = guest.find_move_obstacle();
     }
     planned
 }

@@ -70,7 +70,7 @@ impl<'a> Progress<'a> {
             }
         }
 
-        let collector = nodes_hosting(scene, SharedService::Collector);
+        let collector = claims(scene.world(), SharedService::Collector);
         let mut nodes = Vec::new();
         for name in names {
             let node = scene.node(&name);
@@ -197,15 +197,11 @@ pub fn ending(rollout: &Rollout) -> String {
     format!("{how}, {}", describe_count(rollout))
 }
 
-fn nodes_hosting(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
-    claims(scene.world(), service)
-}
-
 /// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
 /// master comes late, so that its role moves only once, and the hosts of shared services come last.
 fn rollout_order(scene: &Scene<'_>) -> Vec<NodeName> {
-    let collector = nodes_hosting(scene, SharedService::Collector);
-    let qdevice = nodes_hosting(scene, SharedService::Qdevice);
+    let collector = claims(scene.world(), SharedService::Collector);
+    let qdevice = claims(scene.world(), SharedService::Qdevice);
 
     let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
     names.sort_by_cached_key(|name| {

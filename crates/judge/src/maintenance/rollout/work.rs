@@ -23,12 +23,9 @@ pub struct Work {
 impl Work {
     /// Reads from the node's facts which updates wait, and whether it needs a reboot.
     pub(super) fn of(node: &FreshNode<'_>) -> Self {
-        let updates = node
-            .packages()
-            .and_then(|packages| packages.updates.as_ref());
-        let unsettled = node
-            .packages()
-            .and_then(|packages| packages.unsettled.as_ref());
+        let packages = node.packages();
+        let updates = packages.and_then(|packages| packages.updates.as_ref());
+        let unsettled = packages.and_then(|packages| packages.unsettled.as_ref());
         let is_interrupted = unsettled.is_some_and(|all| !all.is_empty());
         let boots = kernels(node)
             .and_then(|kernels| Some((&kernels.running, &kernels.next.as_ref()?.version)));
