@@ -247,24 +247,19 @@ fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
         let plan = Finding::new(Severity::Info, maintenance.subject(), news)
             .remark(maintenance.describe_plan())
             .look("Do not reboot a node or touch another switch meanwhile. `quorate maintenance` says what is not back yet.");
+        let effects = lost_with_switch(scene, switch);
         found.push(of_record(
             SWITCH_IN_MAINTENANCE,
-            Finding {
-                effects: lost_with_switch(scene, switch),
-                ..plan
-            },
+            Finding { effects, ..plan },
         ));
     }
     found
 }
 
 /// A record is certain at once, and no fault explains it.
-fn of_record(rule: RuleId, found: Finding) -> Finding {
-    Finding {
-        explained_by: ExplainedBy::Nothing,
-        ..found.delay(Delay::AT_ONCE)
-    }
-    .named(rule)
+pub(super) fn of_record(rule: RuleId, mut found: Finding) -> Finding {
+    found.explained_by = ExplainedBy::Nothing;
+    found.delay(Delay::AT_ONCE).named(rule)
 }
 
 /// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:

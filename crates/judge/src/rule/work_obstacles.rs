@@ -15,6 +15,7 @@ use health::state::proof::Proof;
 use health::world::ceph::is_usual;
 use health::world::delay::Delay;
 
+use super::maintenance::of_record;
 use super::names::{CEPH_WARNING, NETWORK_UNPROVEN, NO_BACKUP_SEEN, UPDATE_FAILED};
 use crate::finding::{ExplainedBy, Finding, Severity};
 use crate::request::Action;
@@ -102,16 +103,8 @@ fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
             u32::try_from(update.maintenance).unwrap_or(u32::MAX),
             update.is_back.into(),
         ])
-        .delay(Delay::AT_ONCE)
         .look("Find the cause before you update another node.");
-        latest.insert(
-            &update.node,
-            Finding {
-                explained_by: ExplainedBy::Nothing,
-                ..found
-            }
-            .named(UPDATE_FAILED),
-        );
+        latest.insert(&update.node, of_record(UPDATE_FAILED, found));
     }
     latest.into_values().collect()
 }
