@@ -8,7 +8,7 @@ use facts::report::Facts as _;
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::purpose::{self, Purpose};
-use health::state::proof::Proof;
+use health::state::proof::{Proof, is_testable};
 use health::topology::{Host, Takeover, TakeoverKind};
 use health::whatif::{LossGroup, Outcome, UnplacedServers, WhatIf};
 use health::words::{Loss, Step, Words, filter_step};
@@ -194,7 +194,9 @@ fn step_to_prove(world: &World<'_>, node: &FreshNode<'_>, path: &Unproven) -> St
         _ if path.stack.is_evpn => {
             "Add a vnet without a gateway to the zone, then run `quorate network test`.".to_owned()
         }
-        _ if !path.is_testable => format!("Let a guest there on {name} ping one on another node."),
+        _ if !is_testable(&path.stack) => {
+            format!("Let a guest there on {name} ping one on another node.")
+        }
         // Frame tests skip a node's only port, unless root names it.
         (_, [port]) if !tested.any(|known| known.name == port.name && known.is_named) => format!(
             "If the switch allows one more MAC address, run `{}` on each node, then `quorate network test`.",

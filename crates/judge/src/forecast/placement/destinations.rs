@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scheduler::{DEFAULT_MEMORY_MIB, candidates, positions};
+use super::scheduler::{Choice, DEFAULT_MEMORY_MIB, candidates, positions};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
 use crate::scene::is_running;
 use facts::name::NodeName;
@@ -22,23 +22,22 @@ pub struct Destinations {
 
 impl Destinations {
     /// Keeps the nodes without an obstacle. If there are none, keeps those that might work.
-    fn best_of(mut candidates: Vec<(&NodeName, Option<Obstacle>)>) -> Self {
-        candidates.sort_by_key(|(_, obstacle)| {
-            let is_retry = obstacle.as_ref().is_some_and(Obstacle::is_earlier_failure);
-            (impact_of(obstacle.as_ref()), !is_retry)
+    fn best_of(mut choices: Vec<Choice<'_>>) -> Self {
+        choices.sort_by_key(|choice| {
+            let is_retry = choice
+                .obstacle
+                .as_ref()
+                .is_some_and(Obstacle::is_earlier_failure);
+            (choice.impact(), !is_retry)
         });
-        let obstacle = candidates
-            .first()
-            .and_then(|(_, obstacle)| obstacle.clone());
-        let limit = impact_of(obstacle.as_ref()).min(Some(Impact::Possible));
+        let best = choices.first();
+        let limit = best.and_then(Choice::impact).min(Some(Impact::Possible));
 
-        let mut nodes = Vec::new();
-        for (node, own_obstacle) in candidates {
-            if impact_of(own_obstacle.as_ref()) <= limit {
-                nodes.push(node.clone());
-            }
+        let kept = choices.iter().filter(|choice| choice.impact() <= limit);
+        Self {
+            nodes: kept.map(|choice| choice.node.clone()).collect(),
+            obstacle: best.and_then(|choice| choice.obstacle.clone()),
         }
-        Self { nodes, obstacle }
     }
 }
 
@@ -55,7 +54,7 @@ impl<'a> Placement<'a> {
         let mut free_mib = self.free_mib();
 
         let mut all = BTreeMap::new();
-        for guest in from.guests().into_iter().flat_map(|guests| &guests.here) {
+        for guest in from.known_guests() {
             if guest.running == Some(false) {
                 continue;
             }
@@ -97,9 +96,9 @@ impl<'a> Placement<'a> {
         };
 
         let mut judged = Vec::new();
-        for to in allowed {
-            let free = free_mib.get(to).copied();
-            judged.push((to, self.migration_obstacle(from, guest, to, free)));
+        for node in allowed {
+            let obstacle = self.migration_obstacle(from, guest, node, free_mib.get(node).copied());
+            judged.push(Choice { node, obstacle });
         }
         Destinations::best_of(judged)
     }
@@ -147,18 +146,11 @@ impl<'a> Placement<'a> {
         guest: &Guest,
         nodes: Vec<&'a NodeName>,
     ) -> Result<Vec<&'a NodeName>, Cause> {
-        let (Some(ha), wanted) = (self.ha, guest.service_id()) else {
-            return Ok(nodes);
-        };
-        let Some((id, _)) = ha.services().find(|(id, _)| **id == wanted) else {
-            return Ok(nodes);
-        };
-        candidates(&self.rules, id, &nodes, &positions(ha))
+        match (self.ha, self.ha_id(guest)) {
+            (Some(ha), Some(id)) => candidates(&self.rules, id, &nodes, &positions(ha)),
+            _ => Ok(nodes),
+        }
     }
-}
-
-fn impact_of(obstacle: Option<&Obstacle>) -> Option<Impact> {
-    Some(obstacle?.impact)
 }
 
 pub(super) fn memory_mib(guest: &Guest) -> u64 {

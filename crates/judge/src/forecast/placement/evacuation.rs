@@ -276,8 +276,7 @@ impl<'a> Placement<'a> {
         let services = self
             .ha
             .and_then(|ha| ha.manager.as_ref()?.service_status.as_ref());
-        let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
-        guests.filter(move |guest| {
+        node.known_guests().filter(move |guest| {
             guest.running != Some(false)
                 && services.is_none_or(|all| !all.contains_key(&guest.service_id()))
         })
@@ -292,8 +291,8 @@ impl<'a> Placement<'a> {
         leaving: &mut Vec<Leaving<'a>>,
     ) {
         let Some(ha) = self.ha else { return };
-        let guests = from.guests().into_iter().flat_map(|guests| &guests.here);
-        let guests = BTreeMap::from_iter(guests.map(|guest| (guest.service_id(), guest)));
+        let guests =
+            BTreeMap::from_iter(from.known_guests().map(|guest| (guest.service_id(), guest)));
 
         for (id, service) in ha.services() {
             if service
@@ -335,7 +334,7 @@ impl<'a> Placement<'a> {
         let Some(node) = self.node(&outcome.guest.node) else {
             return;
         };
-        let mut here = node.guests().into_iter().flat_map(|guests| &guests.here);
+        let mut here = node.known_guests();
         let Some(guest) = here.find(|guest| guest.id == outcome.guest.id) else {
             return;
         };

@@ -57,7 +57,7 @@ impl<'a> Placement<'a> {
         vlans.len() > 1
     }
 
-    fn ha_id(&self, guest: &Guest) -> Option<&'a str> {
+    pub(super) fn ha_id(&self, guest: &Guest) -> Option<&'a str> {
         let mut ids = self.ha?.services().map(|(id, _)| id.as_str());
         ids.find(|id| *id == guest.service_id())
     }

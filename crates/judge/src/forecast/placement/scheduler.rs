@@ -34,14 +34,14 @@ pub(super) struct Leaving<'a> {
     pub(super) is_stopped: bool,
 }
 
-/// A node that HA can choose for a service.
-struct Choice<'a> {
-    node: &'a NodeName,
-    obstacle: Option<Obstacle>,
+/// A node that can be chosen for a guest.
+pub(super) struct Choice<'a> {
+    pub(super) node: &'a NodeName,
+    pub(super) obstacle: Option<Obstacle>,
 }
 
 impl Choice<'_> {
-    fn impact(&self) -> Option<Impact> {
+    pub(super) fn impact(&self) -> Option<Impact> {
         Some(self.obstacle.as_ref()?.impact)
     }
 

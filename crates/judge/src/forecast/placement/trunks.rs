@@ -53,9 +53,8 @@ impl Placement<'_> {
     /// Returns the tags of all guests on this bridge, and the VLANs with traffic on the node.
     fn vlans_in_use(&self, node: &FreshNode<'_>, name: &IfaceName) -> BTreeSet<u16> {
         let mut vlans = Vec::new();
-        for guests in self.nodes.iter().filter_map(|node| node.guests()) {
-            let configs = guests.here.iter().flat_map(|guest| &guest.config);
-            for card in configs.flat_map(|config| &config.nets) {
+        for guest in self.nodes.iter().flat_map(|node| node.known_guests()) {
+            for card in guest.config.iter().flat_map(|config| &config.nets) {
                 if card.bridge.as_deref() == Some(name.as_str()) {
                     vlans.extend(card.vlan);
                 }

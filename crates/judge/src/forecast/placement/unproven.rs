@@ -8,7 +8,7 @@ use facts::name::NodeName;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
 use health::state::Guest;
-use health::state::proof::{Proof, is_testable};
+use health::state::proof::Proof;
 use health::topology::{Need, PathState, Stack, guest_need, network_of, storages};
 
 /// A need of one guest that is only assumed, or remembered, to work on one node.
@@ -20,8 +20,6 @@ pub struct Unproven {
     pub purpose: Purpose,
     pub stack: Stack,
     pub proof: Proof,
-    /// Whether frame tests cover the path.
-    pub is_testable: bool,
 }
 
 impl Placement<'_> {
@@ -109,7 +107,6 @@ impl Placement<'_> {
             purpose,
             stack: stack.clone(),
             proof,
-            is_testable: is_testable(stack),
         })
     }
 }

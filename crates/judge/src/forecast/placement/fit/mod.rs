@@ -486,8 +486,7 @@ impl Fit<'_> {
 
     /// Checks that a migration can take along a disk that belongs to a snapshot.
     fn check_snapshot(&self, disk: &GuestDisk) -> Found {
-        let is_generated = disk.origin == Some(DiskOrigin::CloudInit);
-        if self.transfer == Transfer::Recovery || is_generated {
+        if disk.origin == Some(DiskOrigin::CloudInit) {
             return None;
         }
 
