@@ -76,11 +76,8 @@ impl<'a> Setup<'a> {
         }
     }
 
-    /// Returns the nodes that fail a test. `None` if none does, but some cannot be tested.
-    fn nodes_failing(
-        &self,
-        test: impl Fn(&FreshNode<'_>) -> Option<bool>,
-    ) -> Option<Vec<NodeName>> {
+    /// Fails for the nodes that fail a test. `None` if none does, but some cannot be tested.
+    fn on_each_node(&self, test: impl Fn(&FreshNode<'_>) -> Option<bool>) -> Option<Outcome> {
         let (mut failing, mut is_known) = (Vec::new(), true);
         for node in self.nodes {
             match test(node) {
@@ -89,7 +86,7 @@ impl<'a> Setup<'a> {
                 None => is_known = false,
             }
         }
-        (is_known || !failing.is_empty()).then_some(failing)
+        (is_known || !failing.is_empty()).then(|| Outcome::on_nodes(failing))
     }
 
     /// Returns the node's part of the network graph, if that is current and complete.
@@ -278,7 +275,7 @@ pub(super) fn links_are_independent(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let links = setup.corosync_links(node)?;
         let ports = links.iter().flat_map(|link| link.ports());
         let switches =
@@ -289,26 +286,24 @@ pub(super) fn links_are_independent(setup: &Setup<'_>) -> Option<Outcome> {
 
         let (first, others) = links.split_first()?;
         any_yes(others.iter().map(|other| avoids_ports_of(other, first)))
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 /// Checks that each node has a corosync link whose ports carry no guest or storage traffic.
 pub(super) fn has_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let links = setup.corosync_links(node)?;
         any_yes(
             links
                 .iter()
                 .map(|link| setup.has_dedicated_ports(node, link)),
         )
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
-/// Returns the nodes on which the preferred link shares its ports with guests or storage.
-fn nodes_with_shared_preferred_link(setup: &Setup<'_>) -> Option<Vec<NodeName>> {
-    setup.nodes_failing(|node| setup.has_dedicated_ports(node, setup.preferred_link(node)?))
+/// Fails for the nodes on which the preferred link shares its ports with guests or storage.
+fn preferred_link_is_dedicated(setup: &Setup<'_>) -> Option<Outcome> {
+    setup.on_each_node(|node| setup.has_dedicated_ports(node, setup.preferred_link(node)?))
 }
 
 /// Checks that the corosync link with the highest priority carries no guest or storage traffic.
@@ -317,30 +312,28 @@ pub(super) fn prefers_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    Some(Outcome::on_nodes(nodes_with_shared_preferred_link(setup)?))
+    preferred_link_is_dedicated(setup)
 }
 
 pub(super) fn migration_avoids_preferred_link(setup: &Setup<'_>) -> Option<Outcome> {
-    if nodes_with_shared_preferred_link(setup).is_some_and(|nodes| !nodes.is_empty()) {
+    if let Some(Outcome::Failed { .. }) = preferred_link_is_dedicated(setup) {
         return Some(Outcome::Skipped);
     }
 
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let paths = setup.complete_graph_node(node)?;
         let own_network = paths.need(&Purpose::Migration);
         let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
         avoids_ports_of(migration, setup.preferred_link(node)?)
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 pub(super) fn bonds_fail_over_fast(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let links = setup.corosync_links(node)?;
         let stacks = links.iter().flat_map(|link| link.stacks());
         all_yes(stacks.map(|stack| fails_over_fast(node, stack)))
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 /// Whether both ends use fast LACP, or the stack has no bond that spreads its traffic.
@@ -360,12 +353,11 @@ fn fails_over_fast(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
 }
 
 pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let links = setup.corosync_links(node)?;
         let mut stacks = links.iter().flat_map(|link| link.stacks());
         Some(stacks.any(|stack| stack.failover() != Some(Failover::ActiveBackup)))
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
@@ -436,7 +428,7 @@ fn fails_if_card_hangs(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool
 }
 
 pub(super) fn node_addresses_are_static(setup: &Setup<'_>) -> Option<Outcome> {
-    Some(Outcome::on_nodes(setup.nodes_failing(has_static_address)?))
+    setup.on_each_node(has_static_address)
 }
 
 /// Whether the node's cluster address is static in its network files. `None` if they do not tell.
@@ -461,7 +453,7 @@ fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
 }
 
 pub(super) fn ssh_logins_work(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let logins = node.logins()?;
         let peers = setup.nodes.iter().filter(|peer| peer.name() != node.name());
         all_yes(peers.map(|peer| match logins.get(peer.name())? {
@@ -469,8 +461,7 @@ pub(super) fn ssh_logins_work(setup: &Setup<'_>) -> Option<Outcome> {
             Login::Works | Login::Worked => Some(true),
             Login::Fails(failure) => failure.kind.is_certain().then_some(false),
         }))
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 pub(super) fn pve_versions_match(setup: &Setup<'_>) -> Option<Outcome> {
@@ -515,7 +506,7 @@ pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    let failing = setup.nodes_failing(|node| {
+    setup.on_each_node(|node| {
         let paths = setup.complete_graph_node(node)?;
         let mut networks = vec![paths.need(&Purpose::CephPublic)?];
         networks.extend(paths.need(&Purpose::CephCluster));
@@ -524,8 +515,7 @@ pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
                 .into_iter()
                 .map(|need| has_port_fast_enough_for_ceph(node, need)),
         )
-    })?;
-    Some(Outcome::on_nodes(failing))
+    })
 }
 
 fn has_port_fast_enough_for_ceph(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
