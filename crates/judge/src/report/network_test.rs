@@ -65,9 +65,8 @@ pub struct Summary {
 /// Lists the ports of the nodes that have frame tests. Standby ports come first, so that they are the
 /// ones that meet port security.
 pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
-    let reporting = Vec::from_iter(scene.nodes());
     let mut nodes = Vec::new();
-    for node in &reporting {
+    for node in &scene.world().nodes {
         if let Some(frames) = node.tests().and_then(|tests| tests.frames.as_ref()) {
             nodes.push((node, frames));
         }
@@ -205,13 +204,10 @@ fn describe_test_gaps(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
     let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
     let mut deaf = Vec::new();
     for node in scene.nodes() {
-        let echoes = node
-            .tests()
-            .map_or(&[][..], |tests| tests.echoes.as_slice());
-        if echoes.is_empty() {
+        if node.known_echoes().next().is_none() {
             no_echoes.push(node.name().clone());
         }
-        let silent = echoes.iter().filter(|echo| echo.delivery.is_none());
+        let silent = node.known_echoes().filter(|echo| echo.delivery.is_none());
         unanswered.extend(silent.filter_map(|echo| echo.peer.clone()));
 
         match node.tests().and_then(|tests| tests.frames.as_ref()) {
@@ -273,7 +269,7 @@ fn describe_unproven_needs(scene: &Scene<'_>) -> Vec<String> {
                 nodes.entry(words).or_default().insert(name);
             }
         }
-        for echo in node.tests().into_iter().flat_map(|tests| &tests.echoes) {
+        for echo in node.known_echoes() {
             if let Some(packets) = echo.delivery.and_then(Delivery::lost_packets) {
                 let words = format!("{packets} to {} are lost", echo.destination);
                 nodes.entry(words).or_default().insert(name);

@@ -147,9 +147,6 @@ impl<'a> Builder<'a> {
         traced: &GraphNode,
         name: &IfaceName,
     ) -> Option<v1::PortOverview> {
-        let Survey {
-            health, topology, ..
-        } = &self.survey;
         let known = traced.ports.get(name)?;
         let stack = traced
             .needs
@@ -157,13 +154,13 @@ impl<'a> Builder<'a> {
             .flat_map(Need::stacks)
             .find(|stack| stack.has_port(name))?;
 
-        let mut port = Port::new(health, topology, node, name);
+        let mut port = Port::new(&self.survey, node, name);
         port.is_standby = stack
             .ports
             .iter()
             .any(|port| port.name == *name && port.is_standby);
 
-        let switch = match topology.switch_of(node.name(), name) {
+        let switch = match self.survey.topology.switch_of(node.name(), name) {
             _ if !traced.is_current => self.last_switch(node.name(), name),
             SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.clone()),
             SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,

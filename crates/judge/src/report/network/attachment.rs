@@ -168,7 +168,7 @@ impl<'a> Survey<'a> {
             if !attachment.has_port(&port.name) {
                 attachment.ports.push(Port {
                     is_standby: port.is_standby || path.is_backup,
-                    ..Port::new(&self.health, &self.topology, node, &port.name)
+                    ..Port::new(self, node, &port.name)
                 });
             }
         }

@@ -58,8 +58,7 @@ pub struct GuestVlan {
 impl Overview {
     /// Describes all nodes.
     pub fn new(scene: &Scene<'_>) -> Self {
-        let survey = Survey::new(scene);
-        Self::build(scene, &survey, None)
+        Self::build(&Survey::new(scene), None)
     }
 
     /// Describes one node, with the guest networks of the whole cluster.
@@ -68,10 +67,10 @@ impl Overview {
         let names = survey.nodes.iter().map(Reporter::name);
         let node = survey.node(name);
         let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;
-        Ok(Self::build(scene, &survey, Some(node)))
+        Ok(Self::build(&survey, Some(node)))
     }
 
-    fn build<'a>(scene: &Scene<'_>, survey: &Survey<'a>, only: Option<&Reporter<'a>>) -> Self {
+    fn build<'a>(survey: &Survey<'a>, only: Option<&Reporter<'a>>) -> Self {
         let nodes = only.map_or(survey.nodes.as_slice(), std::slice::from_ref);
         let wanted = guest_purposes(survey);
         let guest_vlans_omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
@@ -88,7 +87,7 @@ impl Overview {
         Self {
             nodes: nodes
                 .iter()
-                .map(|node| overview_node(scene, survey, node, &networks))
+                .map(|node| overview_node(survey, node, &networks))
                 .collect(),
             guest_vlans: trace_guest_vlans(survey, nodes, &wanted),
             guest_vlans_omitted,
@@ -334,15 +333,11 @@ fn trace_guest_vlans(
             cells.insert(node.name().clone(), cell);
         }
 
+        let attachments = cells.iter().map(|(node, (own, _))| (node, own));
         rows.push(GuestVlan {
             bridge: bridge.clone(),
             tag: *vlan,
-            state: worst_state(
-                survey,
-                cells
-                    .iter()
-                    .map(|(node, (attachment, _))| (node, attachment)),
-            ),
+            state: worst_state(survey, attachments),
             nodes: cells,
         });
     }
@@ -366,24 +361,19 @@ fn is_port_in_networks(networks: &[Network], node: &NodeName, port: &IfaceName) 
     attachments.any(|attachment| attachment.has_port(port))
 }
 
-fn overview_node(
-    scene: &Scene<'_>,
-    survey: &Survey<'_>,
-    node: &Reporter<'_>,
-    networks: &[Network],
-) -> OverviewNode {
-    let name = node.name();
+fn overview_node(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> OverviewNode {
+    let (world, name) = (&survey.health.world, node.name());
     let is_current = survey.is_current(name);
 
     let mut last_read_unix_ms = None;
     if !is_current
         && node.links().is_some()
-        && let Some(known) = scene.cluster.nodes.get(name)
+        && let Some(known) = world.cluster.nodes.get(name)
         && let Some(held) = known.held(Family::Links)
     {
         // Whole seconds, because the two clocks drift and the page would be sent again each time.
-        let age_ms = held.age_ms(scene.now).cast_signed();
-        last_read_unix_ms = Some(scene.now.unix_ms.saturating_sub(age_ms) / 1_000 * 1_000);
+        let age_ms = held.age_ms(world.now).cast_signed();
+        last_read_unix_ms = Some(world.now.unix_ms.saturating_sub(age_ms) / 1_000 * 1_000);
     }
 
     OverviewNode {
@@ -408,7 +398,7 @@ fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) 
         }
 
         // A spare card without a cable is no element, so it is not broken.
-        let mut port = Port::new(&survey.health, &survey.topology, node, name);
+        let mut port = Port::new(survey, node, name);
         if port.is_broken() && !elements.contains(name) {
             port.state = None;
         }

@@ -1,10 +1,11 @@
 //! A port, with the details that the graph does not need.
 
+use super::Survey;
 use facts::name::{IfaceName, NodeName};
 use facts::network::link::Statistics;
 use facts::report::Facts as _;
 use health::element::Element;
-use health::state::{Health, State};
+use health::state::State;
 use health::topology::{FarEnd, Reporter, SwitchId, SwitchOf, Topology};
 use health::world::port::Signal;
 
@@ -28,12 +29,8 @@ pub struct Port {
 }
 
 impl Port {
-    pub fn new(
-        health: &Health<'_>,
-        topology: &Topology,
-        node: &Reporter<'_>,
-        name: &IfaceName,
-    ) -> Self {
+    pub fn new(survey: &Survey<'_>, node: &Reporter<'_>, name: &IfaceName) -> Self {
+        let (health, topology) = (&survey.health, &survey.topology);
         let link = node.link(name);
         let traced = topology.graph.nodes.get(node.name());
         let far_end = traced.and_then(|traced| Some(&traced.ports.get(name)?.far_end));
@@ -42,6 +39,14 @@ impl Port {
         let switch = match (topology.switch_of(node.name(), name), far_end) {
             (SwitchOf::Known(id) | SwitchOf::System(id), _) => Some(id.clone()),
             (SwitchOf::Unknown, Some(FarEnd::Switch(chassis))) => Some(SwitchId(chassis.clone())),
+            _ => None,
+        };
+
+        let switch_port = match far_end {
+            Some(FarEnd::Switch(_)) => {
+                let id = (node.name().clone(), name.clone());
+                health.world.cabled_port(&id).switch_port
+            }
             _ => None,
         };
 
@@ -54,15 +59,7 @@ impl Port {
             is_standby: false,
             speed_mbps: connected.and_then(|link| link.speed_mbps),
             mtu_bytes: link.and_then(|link| link.mtu_bytes),
-            switch_port: match far_end {
-                Some(FarEnd::Switch(_)) => {
-                    health
-                        .world
-                        .cabled_port(&(node.name().clone(), name.clone()))
-                        .switch_port
-                }
-                _ => None,
-            },
+            switch_port,
             peer: far_end
                 .and_then(FarEnd::node)
                 .filter(|_| switch.is_none())
