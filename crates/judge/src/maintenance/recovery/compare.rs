@@ -44,39 +44,18 @@ pub(crate) fn regression(
     maintenance: &Maintenance,
     name: &NodeName,
 ) -> Option<Regression> {
-    if scene.node(name).is_some() {
-        let comparison = Comparison::new(scene, maintenance, name)?;
-        return attribute_to_update(
-            scene,
-            maintenance,
-            name,
-            &comparison.now,
-            comparison.has_rebooted,
-            || comparison.damage(),
-        );
-    }
-
-    // After a shutdown the node is meant to stay down.
-    if maintenance.grant.action == Action::Shutdown || is_member(scene, name) != Some(false) {
-        return None;
-    }
     let old = maintenance.grant.before.get(name)?.inventory.as_ref()?;
-    let last = last_versions(scene.cluster.nodes.get(name)?, old);
-    attribute_to_update(scene, maintenance, name, &last, true, || {
-        Some("it did not come back from its reboot".to_owned())
-    })
-}
-
-/// Attributes the damages to the update that led to `now`, if there was one.
-fn attribute_to_update(
-    scene: &Scene<'_>,
-    maintenance: &Maintenance,
-    name: &NodeName,
-    now: &Inventory,
-    has_rebooted: bool,
-    damage: impl FnOnce() -> Option<String>,
-) -> Option<Regression> {
-    let old = maintenance.grant.before.get(name)?.inventory.as_ref()?;
+    let comparison = match scene.node(name) {
+        Some(_) => Some(Comparison::new(scene, maintenance, name)?),
+        // After a shutdown the node is meant to stay down.
+        None if maintenance.grant.action == Action::Shutdown => return None,
+        None if is_member(scene, name) == Some(false) => None,
+        None => return None,
+    };
+    let (now, has_rebooted) = match &comparison {
+        Some(comparison) => (&comparison.now, comparison.has_rebooted),
+        None => (&last_versions(scene.cluster.nodes.get(name)?, old), true),
+    };
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
 
     let versions = old_versions(scene, maintenance, name, has_rebooted)?;
@@ -103,8 +82,11 @@ fn attribute_to_update(
         since_unix_ms: rollout.map_or(scene.now.unix_ms, |rollout| rollout.began_unix_ms),
         kernel,
         packages,
-        damage: damage()?,
-        is_back: scene.node(name).is_some(),
+        damage: match &comparison {
+            Some(comparison) => comparison.damage()?,
+            None => "it did not come back from its reboot".to_owned(),
+        },
+        is_back: comparison.is_some(),
     })
 }
 
