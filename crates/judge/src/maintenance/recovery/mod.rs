@@ -79,21 +79,36 @@ pub enum Reboot {
 
 /// All conditions that still prevent the maintenance from ending.
 pub fn missing(scene: &Scene<'_>, maintenance: &Maintenance, reboot: Reboot) -> Vec<Pending> {
-    if maintenance.grant.switch.is_some() {
-        return pending_for_switch(scene, maintenance, reboot);
-    }
+    let (grant, is_switch) = (&maintenance.grant, maintenance.grant.switch.is_some());
+    let names = match is_switch {
+        true if is_called_off(maintenance, reboot) => return Vec::new(),
+        true => Vec::from_iter(grant.before.keys()),
+        false => Vec::from_iter(&grant.nodes),
+    };
 
-    let mut pending = Vec::new();
-    for name in &maintenance.grant.nodes {
-        if is_removed(scene, name) {
-            continue;
-        }
-        for sentence in pending_on_node(scene, maintenance, name, reboot) {
-            let node = name.clone();
-            pending.push(Pending { node, sentence });
+    let mut all: Vec<Pending> = Vec::new();
+    for name in names.into_iter().filter(|name| !is_removed(scene, name)) {
+        let sentences = match scene.node(name) {
+            None => vec![format!("the agent on {name} does not report")],
+            Some(node) if is_switch => pending_behind_switch(scene, maintenance, &node),
+            Some(node) => pending_on_node(scene, maintenance, &node, reboot),
+        };
+
+        for sentence in sentences {
+            // Skip duplicates: all nodes of a switch report the same problems of Ceph.
+            if !is_switch || all.iter().all(|known| known.sentence != sentence) {
+                let node = name.clone();
+                all.push(Pending { node, sentence });
+            }
         }
     }
-    pending
+    all
+}
+
+/// Whether the owner has decided against the work before anything went down.
+fn is_called_off(maintenance: &Maintenance, reboot: Reboot) -> bool {
+    use MaintenanceState::{Granted, Withdrawn};
+    reboot == Reboot::NotDone && matches!(maintenance.state, Granted | Withdrawn)
 }
 
 /// Describes what still keeps one node from counting as recovered, such as a missing reboot or
@@ -101,13 +116,10 @@ pub fn missing(scene: &Scene<'_>, maintenance: &Maintenance, reboot: Reboot) -> 
 fn pending_on_node(
     scene: &Scene<'_>,
     maintenance: &Maintenance,
-    name: &NodeName,
+    node: &FreshNode<'_>,
     reboot: Reboot,
 ) -> Vec<String> {
-    let Some(node) = scene.node(name) else {
-        return vec![format!("the agent on {name} does not report")];
-    };
-
+    let name = node.name();
     let mut sentences = Vec::new();
     let must_reboot = matches!(maintenance.grant.action, Action::Reboot | Action::Shutdown);
     let has_boot_id = maintenance
@@ -145,61 +157,29 @@ fn pending_on_node(
     }
 
     // If the node never left and installed nothing, the work cannot have broken anything.
-    let is_untouched = reboot == Reboot::NotDone
-        && matches!(
-            maintenance.state,
-            MaintenanceState::Granted | MaintenanceState::Withdrawn
-        )
-        && !compare::has_upgraded(maintenance, &node);
-    if !is_untouched {
-        sentences.extend(worse_than_before(scene, maintenance, &node, reboot));
+    if !is_called_off(maintenance, reboot) || compare::has_upgraded(maintenance, node) {
+        sentences.extend(worse_than_before(scene, maintenance, node, reboot));
     }
     sentences
 }
 
-/// Returns what prevents a switch maintenance from ending: the network of all its nodes must be as
-/// healthy as before.
-fn pending_for_switch(
+/// Describes what prevents a switch maintenance from ending: the network of each of its nodes must be
+/// as healthy as before.
+fn pending_behind_switch(
     scene: &Scene<'_>,
     maintenance: &Maintenance,
-    reboot: Reboot,
-) -> Vec<Pending> {
-    let has_left = !matches!(
-        maintenance.state,
-        MaintenanceState::Granted | MaintenanceState::Withdrawn
-    );
-    if reboot == Reboot::NotDone && !has_left {
+    node: &FreshNode<'_>,
+) -> Vec<String> {
+    let Some(before) = maintenance.grant.before.get(node.name()) else {
         return Vec::new();
-    }
+    };
+    let recovery = Recovery::new(scene, node, before, maintenance.grant.action);
+    let mut lost = recovery.lost_elements();
+    lost.retain(elements::depends_on_network);
 
-    let mut all: Vec<Pending> = Vec::new();
-    for (name, before) in &maintenance.grant.before {
-        if is_removed(scene, name) {
-            continue;
-        }
-
-        let sentences = match scene.node(name) {
-            None => vec![format!("the agent on {name} does not report")],
-            Some(node) => {
-                let recovery = Recovery::new(scene, &node, before, maintenance.grant.action);
-                let mut lost = recovery.lost_elements();
-                lost.retain(elements::depends_on_network);
-
-                let mut sentences = recovery.describe_lost(&lost);
-                sentences.extend(recovery.describe_ceph_recovery());
-                sentences
-            }
-        };
-
-        for sentence in sentences {
-            // Skip duplicates: all nodes report the same problems of Ceph.
-            if all.iter().all(|known| known.sentence != sentence) {
-                let node = name.clone();
-                all.push(Pending { node, sentence });
-            }
-        }
-    }
-    all
+    let mut sentences = recovery.describe_lost(&lost);
+    sentences.extend(recovery.describe_ceph_recovery());
+    sentences
 }
 
 /// Describes what worked on the node before the maintenance, and does not work yet.
