@@ -54,8 +54,6 @@ fn findings_of(rows: impl IntoIterator<Item = &'static Row>, setup: &Setup<'_>) 
             .remark(values)
             .remark(row.why)
             .look(row.fix);
-        finding.recovery = row.rule.recovery.to_owned();
-        finding.rule = row.rule;
         finding = match nodes.as_slice() {
             [] => finding.affects(scene.cluster.nodes.keys()),
             nodes => finding.affects(nodes),
@@ -67,7 +65,7 @@ fn findings_of(rows: impl IntoIterator<Item = &'static Row>, setup: &Setup<'_>) 
                 finding.other_inputs.push((witness.clone(), *family));
             }
         }
-        found.push(finding);
+        found.push(finding.named(row.rule));
     }
     found
 }

@@ -23,7 +23,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 /// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
 pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let place = place(case.scene.world(), SharedService::Qdevice);
-    if let Some(name) = target_with_qnetd(case) {
+    if let Some(name) = target_with(case, SharedService::Qdevice) {
         let warning = Reason::warning(
             ReasonKind::QdeviceHere,
             Element::Qdevice,
@@ -70,11 +70,7 @@ fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
     Some(case.unless_accepted(reason, case.finding(COLLECTOR_INSIDE, &Element::Cluster)))
 }
 
-pub(super) fn target_with_qnetd<'a>(case: &Case<'a>) -> Option<&'a NodeName> {
-    target_with(case, SharedService::Qdevice)
-}
-
-fn target_with<'a>(case: &Case<'a>, service: SharedService) -> Option<&'a NodeName> {
+pub(super) fn target_with<'a>(case: &Case<'a>, service: SharedService) -> Option<&'a NodeName> {
     let claims = claims(case.scene.world(), service);
     case.request.nodes.iter().find(|name| claims.contains(name))
 }

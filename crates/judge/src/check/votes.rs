@@ -9,6 +9,7 @@ use super::words::{Note, OnVotes};
 use std::fmt;
 
 use super::case::Case;
+use super::dependencies::target_with;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use super::{paths, qdevice};
@@ -21,7 +22,7 @@ use health::cluster::witness::{self, Dispute};
 use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::{Stake, State};
-use health::topology::PathState;
+use health::topology::{PathState, SharedService};
 use health::whatif::{Certainty, FailureSet, Outcome, Partition, WhatIf};
 use health::words::Step;
 use health::world::membership::{is_quorate, lacks_quorum};
@@ -292,7 +293,7 @@ fn remaining_partition<'a>(
             let mut nodes = outcome.partitions.iter().flat_map(|part| &part.nodes);
             let are_all_there = before.is_some_and(|before| before >= largest.expected)
                 && !nodes.any(|name| case.is_out(name));
-            let words = match super::dependencies::target_with_qnetd(case) {
+            let words = match target_with(case, SharedService::Qdevice) {
                 Some(name) if are_all_there => OnVotes::QdeviceOn(name, Some(outcome)),
                 _ => OnVotes::TooFew(case.request, outcome, largest, are_all_there),
             };

@@ -251,8 +251,7 @@ fn entries_by_cause(found: &[Finding]) -> Vec<Entry> {
 
     let mut entries = Vec::new();
     for root in roots {
-        let mut effects = effects.remove(&root.key()).unwrap_or_default();
-        effects.sort_by_key(|effect| Reverse((effect.severity, effect.rule.urgency)));
+        let effects = effects.remove(&root.key()).unwrap_or_default();
         let section = effects
             .iter()
             .map(section_of)
@@ -463,14 +462,12 @@ fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
         Rank::QuorumLostForSome | Rank::Fencing => "a node's quorum",
         _ => "a network or storage",
     };
-    let verb = if risk.rank == risk.worst {
-        "depends"
-    } else {
-        "might depend"
-    };
-    let mut example = match risk.rank == risk.worst {
-        true => format!("if {}, {}", risk.premise, risk.harm),
-        false => format!("it is not known what happens if {}", risk.premise),
+    let (verb, mut example) = match risk.rank == risk.worst {
+        true => ("depends", format!("if {}, {}", risk.premise, risk.harm)),
+        false => (
+            "might depend",
+            format!("it is not known what happens if {}", risk.premise),
+        ),
     };
     if !similar.is_empty() {
         example = format!(

@@ -107,8 +107,7 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
 
 /// Whether the port has had a link for so long that its switch forwards.
 fn has_settled_link(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let mut links = node.links().into_iter().flatten();
-    if !links.any(|link| link.name == *port && Signal::of(link).is_up()) {
+    if !node.link(port).is_some_and(|link| Signal::of(link).is_up()) {
         return false;
     }
 

@@ -38,10 +38,6 @@ pub(crate) fn node_names(scene: &Scene<'_>) -> BTreeSet<NodeName> {
 /// Checks that the node exists. A node in corosync's nodelist exists even without an agent. While
 /// no node is known, every name is accepted.
 fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
-    if scene.cluster.nodes.contains_key(node) {
-        return Ok(());
-    }
-
     let known = node_names(scene);
     if known.is_empty() || known.contains(node) {
         return Ok(());

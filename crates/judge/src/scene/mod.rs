@@ -27,7 +27,6 @@ pub use health::world::thresholds::Thresholds;
 pub struct Scene<'a> {
     pub cluster: &'a Cluster,
     pub now: Now,
-    pub thresholds: &'a Thresholds,
     /// The switches and service locations that the operator declared in the configuration.
     pub site: &'a Site,
     /// The cluster's maintenances. `None` if they cannot be read.
@@ -43,7 +42,6 @@ impl<'a> Scene<'a> {
         Self {
             cluster,
             now,
-            thresholds,
             site,
             maintenances: None,
             ceph_answers: &[],
@@ -55,7 +53,10 @@ impl<'a> Scene<'a> {
         self.maintenances = maintenances;
 
         let mut in_maintenance = BTreeSet::from_iter(self.cluster.nodes.keys().cloned());
-        in_maintenance.retain(|node| self.expects_downtime_of(node));
+        let work = self
+            .current_maintenance()
+            .filter(|work| work.expects_downtime());
+        in_maintenance.retain(|node| work.is_some_and(|work| work.holds(node)));
         if in_maintenance != self.world().in_maintenance {
             let mut world = self.world().clone();
             world.in_maintenance = in_maintenance;
@@ -103,12 +104,6 @@ impl<'a> Scene<'a> {
         self.maintenances
             .into_iter()
             .flat_map(Maintenances::regressions)
-    }
-
-    /// Whether the node is in a maintenance that may take it down.
-    pub(crate) fn expects_downtime_of(&self, node: &NodeName) -> bool {
-        self.current_maintenance()
-            .is_some_and(|work| work.holds(node) && work.expects_downtime())
     }
 }
 

@@ -113,7 +113,7 @@ fn check_reading(
         }
         tried.push(left);
 
-        let scene = Scene::new(&cluster, scene.now, scene.thresholds, scene.site)
+        let scene = Scene::new(&cluster, scene.now, scene.world().thresholds, scene.site)
             .with_maintenances(scene.maintenances)
             .with_ceph_answers(scene.ceph_answers);
         let found = rule::findings(&scene);

@@ -397,16 +397,13 @@ fn end_of_boot(
         evidence,
     } = boot_end(&boot.lines, Some(boot.last), next_lines);
 
-    let Absence {
-        cut_off_at,
-        missed_at,
-        is_taken_over,
-    } = Absence::find(name, last_line_at, up_at, timeline);
+    let absence = Absence::find(name, last_line_at, up_at, timeline);
+    let (cut_off_at, missed_at) = (absence.cut_off_at, absence.missed_at);
     if next.is_none() && (ending == Ending::NoTrace || cut_off_at.or(missed_at).is_none()) {
         return None;
     }
 
-    let was_armed = is_taken_over || was_watchdog_armed(boot);
+    let was_armed = absence.is_taken_over || was_watchdog_armed(boot);
     if ending == Ending::NoTrace && was_armed && cut_off_at.is_some() {
         ending = Ending::ProbablyFenced(FenceCause::NoQuorum);
     }
