@@ -417,9 +417,18 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
     let Some((risk, similar)) = group.split_first() else {
         return;
     };
-    let Some(point) = single_point_entry(risk, similar) else {
+    let Some(mut point) = single_point_entry(risk, similar) else {
         return;
     };
+
+    // A second card or switch is the wrong advice for a cluster that has one, and whose cable is loose.
+    let rests_on_network = risk.failures.iter().any(|it| is_network_part(&it.part));
+    let is_broken_part =
+        |entry: &Entry| entry.section == Section::Broken && is_network_part(&entry.finding.subject);
+    if rests_on_network && entries.iter().any(is_broken_part) {
+        let step = "Repair the network first, and then run `quorate doctor` again.";
+        point.finding = point.finding.look(step);
+    }
 
     let rule = match risk.failures.first().map(|failure| &failure.part) {
         Some(Element::Node(_)) if risk.rank == Rank::QuorumLostEverywhere => Some(advice::MARGIN),
@@ -437,6 +446,13 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
         }
         None => entries.push(point),
     }
+}
+
+fn is_network_part(element: &Element) -> bool {
+    matches!(
+        element,
+        Element::Iface(..) | Element::Switch(_) | Element::LacpSystem(_) | Element::SwitchLink(..)
+    )
 }
 
 /// Builds the entry for a single point of failure, such as `quorum depends on one switch`. The
@@ -702,6 +718,18 @@ mod tests {
         expect![[r#"
             corosync has one link only: if its network fails, all nodes lose each other; if nic0 of pve-01 fails, pve-01 would lose quorum (and 2 similar failures) | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
             every corosync link shares its ports with guests or storage: on pve-01..03; a full port delays corosync, and the node can drop out | Give corosync a link on a card of its own, and the highest `knet_link_priority`; 1 Gbit/s is enough. Until then limit what can fill the ports (`bwlimit` in datacenter.cfg)."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
+    }
+
+    #[test]
+    fn loose_cable_is_no_reason_to_buy_a_card() {
+        let mut fixture = crate::testing::network::separate();
+        let advice = |fixture: &ClusterFixture| lines(&diagnose(fixture), Section::WeakPoint);
+        assert!(advice(&fixture).contains("a second card"));
+
+        crate::testing::network::pull(&mut fixture, "pve-02", "nic1");
+        let advice = advice(&fixture);
+        assert!(advice.contains("Repair the network first"), "{advice}");
+        assert!(!advice.contains("a second card"), "{advice}");
     }
 
     #[test]
