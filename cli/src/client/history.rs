@@ -2,6 +2,7 @@
 //! reconnects after a lost connection and resumes after the last entry read, so nothing is repeated
 //! or skipped.
 
+use std::io::Write as _;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -14,35 +15,19 @@ use crate::render::terminal;
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// An entry of the history, or a change of the connection.
-#[derive(Debug)]
-pub(crate) enum HistoryUpdate<'a> {
-    Entry(&'a v1::HistoryEntry),
-    /// The connection is lost. The client retries until it is back.
-    Lost {
-        why: String,
-    },
-    /// The connection is back, and the stream resumes.
-    Back {
-        address: &'a str,
-    },
-}
-
 /// The reason why the stream ended.
 enum HistoryEnd {
-    /// All entries were read.
-    All,
-    /// The reader asked to stop.
-    Enough,
+    /// All entries were read, or the reader asked to stop.
+    Done,
     Lost(AddressError),
     Refused(Status),
 }
 
-type Reader<'a> = dyn FnMut(HistoryUpdate<'_>) -> ControlFlow<()> + 'a;
+type Reader<'a> = dyn FnMut(&v1::HistoryEntry) -> ControlFlow<()> + 'a;
 
 impl Client {
     /// Passes the requested history to `reader`. With `follow`, it continues until the reader
-    /// stops.
+    /// stops, and says on standard error when the connection is lost or back.
     pub(crate) fn stream_history(
         &self,
         request: v1::ListHistoryRequest,
@@ -61,7 +46,9 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (mut pause, mut is_lost, mut has_begun) = (FIRST_PAUSE, false, false);
         loop {
-            let errors = match self.open_history(&request).await {
+            let open = async |channel| query_client(channel).list_history(request.clone()).await;
+            let opened = self.first_answer(&open).await;
+            let errors = match opened {
                 Err(errors) if !has_begun => {
                     return Err(ClientError::Unreachable { tried: errors });
                 }
@@ -71,12 +58,16 @@ impl Client {
                 }
                 Ok((address, Ok(stream))) => {
                     has_begun = true;
-                    if is_lost && reader(HistoryUpdate::Back { address: &address }).is_break() {
-                        return Ok(());
+                    if is_lost {
+                        let address = terminal::escape(&address);
+                        let _ = writeln!(
+                            anstream::stderr(),
+                            "the collector at {address} answers again; continuing"
+                        );
                     }
                     (pause, is_lost) = (FIRST_PAUSE, false);
                     match read_stream(&address, stream, &mut request, reader).await {
-                        HistoryEnd::All | HistoryEnd::Enough => return Ok(()),
+                        HistoryEnd::Done => return Ok(()),
                         HistoryEnd::Refused(status) => {
                             return Err(ClientError::from_status(address, status));
                         }
@@ -88,26 +79,17 @@ impl Client {
                 return Err(ClientError::Unreachable { tried: errors });
             }
 
-            let why = super::describe_attempts(&errors);
-            if !is_lost && reader(HistoryUpdate::Lost { why }).is_break() {
-                return Ok(());
+            if !is_lost {
+                let why = super::describe_attempts(&errors);
+                let _ = writeln!(
+                    anstream::stderr(),
+                    "lost the connection to the collector: {why}; retrying, no event will be skipped"
+                );
             }
             is_lost = true;
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(MAX_PAUSE);
         }
-    }
-
-    /// Opens the stream on the first collector that answers or refuses.
-    async fn open_history(
-        &self,
-        request: &v1::ListHistoryRequest,
-    ) -> Result<(String, Result<Streaming<v1::ListHistoryResponse>, Status>), Vec<AddressError>>
-    {
-        self.first_answer(&async |channel| {
-            query_client(channel).list_history(request.clone()).await
-        })
-        .await
     }
 }
 
@@ -138,9 +120,9 @@ async fn read_stream(
             Ok(Some(part)) => {
                 let cursor = part.cursor();
                 if let Some(entry) = part.into_entry()
-                    && reader(HistoryUpdate::Entry(&entry)).is_break()
+                    && reader(&entry).is_break()
                 {
-                    return HistoryEnd::Enough;
+                    return HistoryEnd::Done;
                 }
                 // Advance the cursor only after the reader has taken the entry.
                 request.after = cursor.or(request.after);
@@ -150,7 +132,7 @@ async fn read_stream(
                     address: address.to_owned(),
                 });
             }
-            Ok(None) => return HistoryEnd::All,
+            Ok(None) => return HistoryEnd::Done,
             Err(source) if is_transport_error(&source) => {
                 return HistoryEnd::Lost(AddressError::Broken {
                     address: address.to_owned(),
@@ -159,19 +141,5 @@ async fn read_stream(
             }
             Err(status) => return HistoryEnd::Refused(status),
         }
-    }
-}
-
-/// Returns the message for standard error when the connection is lost or restored.
-pub(crate) fn connection_notice(update: &HistoryUpdate<'_>) -> Option<String> {
-    match update {
-        HistoryUpdate::Entry(_) => None,
-        HistoryUpdate::Lost { why } => Some(format!(
-            "lost the connection to the collector: {why}; retrying, no event will be skipped"
-        )),
-        HistoryUpdate::Back { address } => Some(format!(
-            "the collector at {} answers again; continuing",
-            terminal::escape(address)
-        )),
     }
 }

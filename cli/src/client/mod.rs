@@ -37,8 +37,6 @@ use tonic::{Code, Response, Status};
 use crate::render::terminal;
 use server::{GrpcChannel, Server};
 
-pub(crate) use history::{HistoryUpdate, connection_notice};
-
 /// The environment variable with the path of the operator's identity file. `--identity` overrides
 /// it.
 const IDENTITY_VARIABLE: &str = "QUORATE_IDENTITY";

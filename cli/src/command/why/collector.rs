@@ -19,7 +19,7 @@ use views::convert::HasText;
 use views::layout::causes::{is_failure, is_weak_point};
 
 use super::Args;
-use crate::client::{Client, ClientError, HistoryUpdate};
+use crate::client::{Client, ClientError};
 
 /// The limit of listed problems, without `-v`. The rest are only counted.
 const MAX_PROBLEMS: usize = 6;
@@ -108,10 +108,8 @@ fn read_history(
             last,
             ..v1::ListHistoryRequest::default()
         };
-        client.stream_history(request, &mut |update: HistoryUpdate<'_>| {
-            if let HistoryUpdate::Entry(entry) = update
-                && let Ok(node) = NodeName::new(entry.node())
-            {
+        client.stream_history(request, &mut |entry: &v1::HistoryEntry| {
+            if let Ok(node) = NodeName::new(entry.node()) {
                 let (json, stored_unix_ms) = (entry.event_json(), entry.stored_unix_ms);
                 if last.is_none() {
                     changes.extend(StoredChange::parse(&node, stored_unix_ms, json));

@@ -13,7 +13,7 @@ use facts::name::list::listed;
 use proto::v1;
 
 use super::Args;
-use crate::client::{Client, ClientError, HistoryUpdate, connection_notice};
+use crate::client::{Client, ClientError};
 use crate::exit;
 use crate::render::{answer, terminal};
 
@@ -83,17 +83,13 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
     let width = terminal::width();
     let mut written = Ok(());
     let mut distinct = DistinctLines::default();
-    let mut reader = |update: HistoryUpdate<'_>| {
-        if let HistoryUpdate::Entry(entry) = &update {
-            if args.output.json {
-                written = terminal::print(&answer::to_line(entry));
-            } else if args.follow {
-                written = terminal::print(&line::render(entry, width));
-            } else {
-                distinct.record(entry);
-            }
-        } else if let Some(notice) = connection_notice(&update) {
-            let _ = writeln!(anstream::stderr(), "{notice}");
+    let mut reader = |entry: &v1::HistoryEntry| {
+        if args.output.json {
+            written = terminal::print(&answer::to_line(entry));
+        } else if args.follow {
+            written = terminal::print(&line::render(entry, width));
+        } else {
+            distinct.record(entry);
         }
         match written {
             Ok(()) => ControlFlow::Continue(()),
