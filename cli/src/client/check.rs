@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use judge::check::ReasonKind;
 use proto::v1;
-use proto::v1::checks_client::ChecksClient;
 use views::convert::VerdictExt;
 
-use super::{Client, ClientError};
+use super::server::GrpcChannel;
+use super::{ChecksClient, Client, ClientError};
 
 /// How many times `begin` sends its request if the response is lost, as in a collector restart.
 const ATTEMPTS: u32 = 3;
@@ -22,8 +22,7 @@ impl Client {
     pub(crate) fn check(&self, request: &v1::CheckRequest) -> Result<v1::Verdict, ClientError> {
         let mut wait = LoginWait::default();
         loop {
-            let verdict = self
-                .call(&async |channel| ChecksClient::new(channel).check(request.clone()).await)?;
+            let verdict = self.call(ChecksClient::check, request)?;
             if !wait.goes_on(Some(&verdict)) {
                 return Ok(verdict);
             }
@@ -32,16 +31,14 @@ impl Client {
 
     /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
     pub(crate) fn preview_verdicts(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
-        let ask = async |channel| {
-            let cluster = cluster.to_owned();
-            let mut checks = ChecksClient::new(channel);
-            let answer =
-                tokio::time::timeout(limit, checks.preview(v1::PreviewRequest { cluster }));
-            answer
-                .await
-                .unwrap_or(Ok(v1::PreviewResponse::default().into()))
+        let preview = async |checks: &mut ChecksClient<GrpcChannel>,
+                             request: v1::PreviewRequest| {
+            let answer = tokio::time::timeout(limit, checks.preview(request)).await;
+            answer.unwrap_or(Ok(v1::PreviewResponse::default().into()))
         };
-        self.call(&ask).unwrap_or_default()
+        let cluster = cluster.to_owned();
+        self.call(preview, &v1::PreviewRequest { cluster })
+            .unwrap_or_default()
     }
 
     /// Requests a maintenance, and retries if the response is lost. All attempts carry the
@@ -55,8 +52,7 @@ impl Client {
         let (mut attempt, mut may_be_granted) = (1, false);
         let mut wait = LoginWait::default();
         loop {
-            let answer =
-                self.call(&async |channel| ChecksClient::new(channel).begin(request.clone()).await);
+            let answer = self.call(ChecksClient::begin, &request);
             let is_definite = match &answer {
                 Ok(answer) if !answer.is_done() && wait.goes_on(answer.verdict.as_ref()) => {
                     continue;
@@ -82,79 +78,44 @@ impl Client {
         }
     }
 
-    pub(crate) fn end_maintenance(
-        &self,
-        request: &v1::EndRequest,
-    ) -> Result<v1::MaintenanceResponse, ClientError> {
-        self.call(&async |channel| ChecksClient::new(channel).end(request.clone()).await)
-    }
-
-    pub(crate) fn break_maintenance(
-        &self,
-        request: &v1::BreakRequest,
-    ) -> Result<v1::MaintenanceResponse, ClientError> {
-        self.call(&async |channel| ChecksClient::new(channel).r#break(request.clone()).await)
-    }
-
     pub(crate) fn add_note(
         &self,
-        cluster: &str,
         node: &str,
         text: &str,
     ) -> Result<v1::MaintenanceResponse, ClientError> {
         let request = v1::AddNoteRequest {
-            cluster: cluster.to_owned(),
+            cluster: self.cluster.clone(),
             node: node.to_owned(),
             text: text.to_owned(),
         };
-        self.call(&async |channel| ChecksClient::new(channel).add_note(request.clone()).await)
+        self.call(ChecksClient::add_note, &request)
     }
 
-    pub(crate) fn test_network(
-        &self,
-        request: &v1::TestNetworkRequest,
-    ) -> Result<v1::TestNetworkResponse, ClientError> {
-        self.call(&async |channel| {
-            ChecksClient::new(channel)
-                .test_network(request.clone())
-                .await
-        })
-    }
-
-    pub(crate) fn get_rollout(
-        &self,
-        request: &v1::GetRolloutRequest,
-    ) -> Result<v1::Rollout, ClientError> {
-        self.call(&async |channel| {
-            ChecksClient::new(channel)
-                .get_rollout(request.clone())
-                .await
-        })
-    }
-
-    pub(crate) fn change_rollout(
-        &self,
-        request: &v1::ChangeRolloutRequest,
-    ) -> Result<v1::ChangeRolloutResponse, ClientError> {
-        self.call(&async |channel| {
-            ChecksClient::new(channel)
-                .change_rollout(request.clone())
-                .await
-        })
-    }
-
-    pub(crate) fn list_maintenances(
-        &self,
-        cluster: &str,
-    ) -> Result<v1::ListMaintenancesResponse, ClientError> {
-        let request = v1::ListMaintenancesRequest {
-            cluster: cluster.to_owned(),
+    /// Fetches the rollout with verdicts for which the nodes and Ceph are asked.
+    pub(crate) fn plan_rollout(&self) -> Result<v1::Rollout, ClientError> {
+        let request = v1::GetRolloutRequest {
+            cluster: self.cluster.clone(),
+            ..Default::default()
         };
-        self.call(&async |channel| {
-            ChecksClient::new(channel)
-                .list_maintenances(request.clone())
-                .await
-        })
+        self.call(ChecksClient::get_rollout, &request)
+    }
+
+    /// Fetches the rollout as the latest reports show it.
+    pub(crate) fn watch_rollout(&self) -> Result<v1::Rollout, ClientError> {
+        let request = v1::GetRolloutRequest {
+            cluster: self.cluster.clone(),
+            is_watch: true,
+            ..Default::default()
+        };
+        self.call(ChecksClient::get_rollout, &request)
+    }
+
+    pub(crate) fn list_maintenances(&self) -> Result<v1::ListMaintenancesResponse, ClientError> {
+        let cluster = self.cluster.clone();
+        self.call(
+            ChecksClient::list_maintenances,
+            &v1::ListMaintenancesRequest { cluster },
+        )
     }
 }
 

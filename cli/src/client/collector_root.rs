@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde::Deserialize;
 
 use super::own_node::is_root;
-use super::{ClientError, OperatorsFile, SOCKET};
+use super::{ClientArgs, ClientError, OperatorsFile, SOCKET};
 use crate::render::terminal;
 
 /// The file in which an agent records whom it reports to.
@@ -44,9 +44,15 @@ pub(super) fn credentials() -> Result<Option<(PathBuf, OperatorsFile)>, ClientEr
     }
 }
 
-/// Returns the collector's program, if root's credentials apply on this machine.
-pub(super) fn collector_program() -> Result<Option<PathBuf>, ClientError> {
-    Ok(find_credentials()?.map(|(program, _)| program))
+impl ClientArgs {
+    /// Returns the path of `quorate-collector`, if root runs this on the collector's machine and no
+    /// option selects another collector.
+    pub(crate) fn local_collector_program(&self) -> Result<Option<PathBuf>, ClientError> {
+        if self.identity.is_some() || self.collector.is_some() {
+            return Ok(None);
+        }
+        Ok(find_credentials()?.map(|(program, _)| program))
+    }
 }
 
 /// Asks the `quorate-collector` next to this program for root's credentials. Returns `None` for

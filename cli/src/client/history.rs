@@ -9,7 +9,9 @@ use std::time::Duration;
 use proto::v1;
 use tonic::{Status, Streaming};
 
-use super::{AddressError, Client, ClientError, DEADLINE, is_transport_error, query_client};
+use super::{
+    AddressError, Client, ClientError, DEADLINE, QueryClient, Service as _, is_transport_error,
+};
 use crate::render::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -46,7 +48,11 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (mut pause, mut is_lost, mut has_begun) = (FIRST_PAUSE, false, false);
         loop {
-            let open = async |channel| query_client(channel).list_history(request.clone()).await;
+            let open = async |channel| {
+                QueryClient::over(channel)
+                    .list_history(request.clone())
+                    .await
+            };
             let opened = self.first_answer(&open).await;
             let errors = match opened {
                 Err(errors) if !has_begun => {

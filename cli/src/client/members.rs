@@ -26,6 +26,7 @@ impl Client {
             servers,
             file: None,
             deadline: self.deadline,
+            cluster: self.cluster.clone(),
         }
     }
 

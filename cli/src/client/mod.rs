@@ -5,10 +5,8 @@
 //! read it. Root on a node needs no file: the node's agent forwards the requests. Nor does root on
 //! the collector's machine.
 
-mod alerts;
 mod check;
 pub(crate) mod collector_root;
-mod delivery;
 mod history;
 mod member_addresses;
 mod members;
@@ -22,20 +20,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use facts::report::Fact;
 use facts::shell;
 use facts::text::error_chain;
 use proto::dial::DialError;
+use proto::fact::ReadFact;
 use proto::tls::{self, TlsError};
 use proto::v1;
-use proto::v1::page_client::PageClient;
-use proto::v1::query_client::QueryClient;
 use rustls::ClientConfig;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tonic::{Code, Response, Status};
 
 use crate::render::terminal;
-use server::{GrpcChannel, Server};
+use server::{GrpcChannel, Server, Service};
+
+pub(crate) use proto::v1::alerts_client::AlertsClient;
+pub(crate) use proto::v1::checks_client::ChecksClient;
+pub(crate) use proto::v1::delivery_client::DeliveryClient;
+pub(crate) use proto::v1::page_client::PageClient;
+pub(crate) use proto::v1::query_client::QueryClient;
 
 /// The environment variable with the path of the operator's identity file. `--identity` overrides
 /// it.
@@ -52,8 +56,6 @@ const MAX_BYTES: u64 = 1 << 20;
 const DEADLINE: Duration = Duration::from_secs(10);
 /// The same for an export, which can anonymise hours of a large cluster.
 const EXPORT_DEADLINE: Duration = Duration::from_secs(300);
-/// The size limit for a response. The status of 2,000 nodes takes about 1 MiB.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 /// Options that select the collector and the operator's identity.
 #[derive(Debug, Clone, clap::Args)]
@@ -260,6 +262,8 @@ pub(crate) struct Client {
     /// The operator's file, if the servers come from it.
     file: Option<PathBuf>,
     deadline: Duration,
+    /// The cluster that requests are about, by name or id. Empty if none was named.
+    pub(crate) cluster: String,
 }
 
 impl Client {
@@ -292,6 +296,17 @@ impl Client {
             servers,
             file,
             deadline: DEADLINE,
+            cluster: String::new(),
+        })
+    }
+
+    pub(crate) fn for_cluster(
+        client_args: &ClientArgs,
+        cluster: &str,
+    ) -> Result<Self, ClientError> {
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            ..Self::new(client_args)?
         })
     }
 
@@ -303,22 +318,11 @@ impl Client {
             servers,
             file: None,
             deadline: DEADLINE,
+            cluster: String::new(),
         }
     }
 
-    /// Fetches the status of one cluster, or of all if `cluster` is `None`.
-    pub(crate) fn status(
-        &self,
-        cluster: Option<&str>,
-        with_closed_problems: bool,
-    ) -> Result<v1::GetStatusResponse, ClientError> {
-        self.get_status(&v1::GetStatusRequest {
-            cluster: cluster.unwrap_or_default().to_owned(),
-            with_closed_problems,
-            with_overview: false,
-        })
-    }
-
+    /// Fetches the status of one cluster, or of all if the request names none.
     pub(crate) fn get_status(
         &self,
         request: &v1::GetStatusRequest,
@@ -326,7 +330,7 @@ impl Client {
         let cluster = Some(request.cluster.as_str()).filter(|name| !name.is_empty());
         self.query_all_members(|member| {
             let (address, answer) = member.call_with_address(&async |channel| {
-                query_client(channel).get_status(request.clone()).await
+                QueryClient::over(channel).get_status(request.clone()).await
             })?;
             status_or_error(address, cluster, answer)
         })
@@ -352,45 +356,16 @@ impl Client {
         matches!(self.servers.first(), Some(Server::Agent { .. }))
     }
 
-    pub(crate) fn get_report(
-        &self,
-        request: &v1::GetReportRequest,
-    ) -> Result<v1::GetReportResponse, ClientError> {
-        self.call(&async |channel| query_client(channel).get_report(request.clone()).await)
-    }
-
-    pub(crate) fn what_if(
-        &self,
-        request: &v1::WhatIfRequest,
-    ) -> Result<v1::WhatIfResponse, ClientError> {
-        self.call(&async |channel| query_client(channel).what_if(request.clone()).await)
-    }
-
-    pub(crate) fn list_risks(
-        &self,
-        request: &v1::ListRisksRequest,
-    ) -> Result<v1::ListRisksResponse, ClientError> {
-        self.call(&async |channel| query_client(channel).list_risks(request.clone()).await)
-    }
-
-    pub(crate) fn get_network(
-        &self,
-        request: &v1::GetNetworkRequest,
-    ) -> Result<v1::GetNetworkResponse, ClientError> {
-        self.call(&async |channel| query_client(channel).get_network(request.clone()).await)
-    }
-
-    pub(crate) fn get_path(
-        &self,
-        request: &v1::GetPathRequest,
-    ) -> Result<v1::GetPathResponse, ClientError> {
-        self.call(&async |channel| query_client(channel).get_path(request.clone()).await)
-    }
-
-    /// Creates a link that logs the caller into the web page.
-    pub(crate) fn create_login_link(&self) -> Result<v1::LoginLink, ClientError> {
-        let request = v1::CreateLoginRequest {};
-        self.call(&async |channel| PageClient::new(channel).create_login(request).await)
+    /// Fetches the latest facts of a node, without those that this version cannot read.
+    pub(crate) fn facts_of(&self, node: &str) -> Result<Vec<Arc<Fact>>, ClientError> {
+        let request = v1::GetReportRequest {
+            cluster: self.cluster.clone(),
+            node: node.to_owned(),
+        };
+        let report = self.call(QueryClient::get_report, &request)?;
+        let facts = report.facts.into_iter();
+        let readable = facts.filter_map(|aged| ReadFact::try_from(aged.fact?).ok());
+        Ok(readable.map(|read| read.fact).collect())
     }
 
     pub(crate) fn export(
@@ -398,15 +373,18 @@ impl Client {
         request: &v1::ExportRequest,
     ) -> Result<v1::ExportResponse, ClientError> {
         self.deadline = EXPORT_DEADLINE;
-        self.call(&async |channel| query_client(channel).export(request.clone()).await)
+        self.call(QueryClient::export, request)
     }
 
-    /// Sends a request and returns the first response. A gRPC error status becomes a `ClientError`.
-    fn call<T>(
+    /// Sends a request to a method such as `QueryClient::what_if`, and returns the first response. A gRPC
+    /// error status becomes a `ClientError`.
+    pub(crate) fn call<S: Service, Q: Clone, T>(
         &self,
-        question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
+        method: impl AsyncFn(&mut S, Q) -> Result<Response<T>, Status>,
+        request: &Q,
     ) -> Result<T, ClientError> {
-        let (address, answer) = self.call_with_address(question)?;
+        let question = async |channel| method(&mut S::over(channel), request.clone()).await;
+        let (address, answer) = self.call_with_address(&question)?;
         answer.map_err(|status| ClientError::from_status(address, status))
     }
 
@@ -459,10 +437,6 @@ async fn call_server<T>(
         }
         Ok(Err(refused)) => Ok((address, Err(refused))),
     }
-}
-
-fn query_client(channel: GrpcChannel) -> QueryClient<GrpcChannel> {
-    QueryClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
 /// Whether this gRPC error comes from a failed connection rather than from the request. That

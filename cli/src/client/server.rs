@@ -19,13 +19,15 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::AddressError;
+use super::{AddressError, AlertsClient, ChecksClient, DeliveryClient, PageClient, QueryClient};
 
 /// The timeout for the local agent's response. It includes the time that the agent needs to connect
 /// to a collector.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The limit for the agent's one-line answer. The bytes after it come from the collector.
 const MAX_LINE_BYTES: usize = 4 << 10;
+/// The size limit for a response. The status of 2,000 nodes takes about 1 MiB.
+const MAX_ANSWER_BYTES: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) enum Server {
@@ -39,11 +41,46 @@ pub(super) enum Server {
 }
 
 /// The channel that requests are sent over.
-pub(super) type GrpcChannel = InterceptedService<Channel, AgentHeaders>;
+pub(crate) type GrpcChannel = InterceptedService<Channel, AgentHeaders>;
+
+/// The generated client of one of the collector's gRPC services.
+pub(crate) trait Service {
+    fn over(channel: GrpcChannel) -> Self;
+}
+
+impl Service for QueryClient<GrpcChannel> {
+    fn over(channel: GrpcChannel) -> Self {
+        Self::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+    }
+}
+
+impl Service for AlertsClient<GrpcChannel> {
+    fn over(channel: GrpcChannel) -> Self {
+        Self::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
+    }
+}
+
+impl Service for ChecksClient<GrpcChannel> {
+    fn over(channel: GrpcChannel) -> Self {
+        Self::new(channel)
+    }
+}
+
+impl Service for DeliveryClient<GrpcChannel> {
+    fn over(channel: GrpcChannel) -> Self {
+        Self::new(channel)
+    }
+}
+
+impl Service for PageClient<GrpcChannel> {
+    fn over(channel: GrpcChannel) -> Self {
+        Self::new(channel)
+    }
+}
 
 /// A gRPC interceptor that marks requests sent through the local agent as coming from root.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct AgentHeaders {
+pub(crate) struct AgentHeaders {
     is_root: bool,
 }
 

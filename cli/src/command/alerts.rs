@@ -9,7 +9,7 @@ use facts::text::error_chain;
 use proto::v1;
 use views::layout::alerting;
 
-use crate::client::{Client, ClientArgs, ClientError};
+use crate::client::{Client, ClientArgs, ClientError, DeliveryClient};
 use crate::render::answer::OutputArgs;
 use crate::render::grid::{self, Cell, GridColumn};
 use crate::render::{answer, terminal};
@@ -117,8 +117,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
+fn fetch_receivers(client: &Client) -> Result<v1::ListReceiversResponse, ClientError> {
+    client.call(DeliveryClient::list_receivers, &v1::ListReceiversRequest {})
+}
+
 fn list_receivers(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.list_receivers()?;
+    let list = fetch_receivers(&Client::new(&args.client_args)?)?;
     let width = terminal::table_width();
     Ok(args
         .output
@@ -181,14 +185,21 @@ fn send_tests(
     if client.is_via_agent() {
         return Err(AlertsError::NotOperator(ssh_command(client_args, "test")));
     }
+    let test = |name: &str| {
+        let name = name.to_owned();
+        client.call(
+            DeliveryClient::test_receiver,
+            &v1::TestReceiverRequest { name },
+        )
+    };
     if let Some(name) = name {
-        return Ok(vec![client.test_receiver(name)?]);
+        return Ok(vec![test(name)?]);
     }
 
     let mut tests = Vec::new();
-    for receiver in client.list_receivers()?.receivers {
+    for receiver in fetch_receivers(&client)?.receivers {
         // One refusal must not hide the other results.
-        tests.push(match client.test_receiver(&receiver.name) {
+        tests.push(match test(&receiver.name) {
             Ok(test) => test,
             Err(error) => v1::ReceiverTest {
                 name: receiver.name,
@@ -253,7 +264,8 @@ fn is_collector_installed() -> bool {
 
 /// Returns the command that does the same on the collector's machine.
 fn ssh_command(client_args: &ClientArgs, verb: &str) -> String {
-    let status = Client::new(client_args).and_then(|client| client.status(None, false));
+    let request = v1::GetStatusRequest::default();
+    let status = Client::new(client_args).and_then(|client| client.get_status(&request));
     let address = status
         .ok()
         .and_then(|status| status.address)

@@ -112,18 +112,17 @@ fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
 }
 
 fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let cluster = &args.cluster.name;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
 
     let mut request = if args.targets.is_empty() {
         v1::CheckRequest {
-            cluster: cluster.clone(),
+            cluster: client.cluster.clone(),
             nodes: Vec::from_iter(own_node::name_if_agent_runs().map(|node| node.to_string())),
             ..v1::CheckRequest::default()
         }
     } else {
         let kinds = [ThingKind::Node, ThingKind::Switch, ThingKind::Link];
-        targets::check_request(&client, cluster, &args.targets, &kinds)?
+        targets::check_request(&client, &args.targets, &kinds)?
     };
 
     request.action = args.action.to_proto();

@@ -11,7 +11,7 @@ use proto::v1;
 use serde::Deserialize;
 
 use super::{login, status};
-use crate::client::Client;
+use crate::client::{Client, QueryClient};
 use crate::render::terminal;
 use crate::setup::{
     CollectorSettings, CollectorTarget, Executor, Machine, Plan, RunArgs, SetupError, Site, Source,
@@ -179,7 +179,8 @@ fn offer_frame_tests(site: &Site, run: &RunArgs) -> Result<bool, SetupError> {
         return Ok(false);
     }
 
-    let network = Client::through_agent().get_network(&v1::GetNetworkRequest::default());
+    let request = v1::GetNetworkRequest::default();
+    let network = Client::through_agent().call(QueryClient::get_network, &request);
     if !network.is_ok_and(|network| needs_frame_tests(&network)) {
         return Ok(false);
     }

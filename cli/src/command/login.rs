@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use proto::v1;
 use serde::Serialize;
 
-use crate::client::{Client, ClientArgs};
+use crate::client::{Client, ClientArgs, PageClient};
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
 
@@ -41,7 +41,8 @@ struct LoginLink<'a> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let link = Client::new(&args.client_args).and_then(|client| client.create_login_link());
+    let client = Client::new(&args.client_args);
+    let link = client.and_then(|it| it.call(PageClient::create_login, &v1::CreateLoginRequest {}));
     let is_json = args.output.json;
     let text = link.map(|link| {
         if is_json {

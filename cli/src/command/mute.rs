@@ -7,7 +7,7 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 use judge::scene::thing::Kind;
 use proto::v1::{self};
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::client::{AlertsClient, Client, ClientArgs, ClientError, ClusterArg};
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
 use crate::{exit, outcome};
@@ -87,20 +87,25 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 fn mute_or_unmute(args: &Args, problem: u64) -> Result<v1::MuteResponse, ClientError> {
     let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
     let Some(until) = args.until else {
-        return client.unmute(&v1::UnmuteRequest { cluster, problem });
+        return client.call(
+            AlertsClient::unmute,
+            &v1::UnmuteRequest { cluster, problem },
+        );
     };
 
-    client.mute(&v1::MuteRequest {
+    let request = v1::MuteRequest {
         cluster,
         problem,
         until_unix_ms: until.as_millisecond(),
         reason: args.reason.clone().unwrap_or_default(),
         accept: args.accept,
-    })
+    };
+    client.call(AlertsClient::mute, &request)
 }
 
 fn list_mutes(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.list_mutes(&args.cluster.name)?;
+    let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
+    let list = client.call(AlertsClient::list_mutes, &v1::ListMutesRequest { cluster })?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }

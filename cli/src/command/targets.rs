@@ -9,12 +9,11 @@ use crate::client::{Client, ClientError};
 /// Resolves each name to a part of the cluster that can fail, such as a node or a switch.
 pub(super) fn resolve_parts(
     client: &Client,
-    cluster: &str,
     names: &[String],
     kinds: &[ThingKind],
 ) -> Result<Vec<Part>, ClientError> {
     let mut parts = Vec::new();
-    for (target, typed) in client.resolve_all(cluster, names, kinds)?.iter().zip(names) {
+    for (target, typed) in client.resolve_all(names, kinds)?.iter().zip(names) {
         parts.push(to_part(target, typed).ok_or_else(|| unsupported_target_error(&target.label))?);
     }
     Ok(parts)
@@ -23,15 +22,14 @@ pub(super) fn resolve_parts(
 /// Returns a request that names all these nodes, switches and corosync links.
 pub(super) fn check_request(
     client: &Client,
-    cluster: &str,
     names: &[String],
     kinds: &[ThingKind],
 ) -> Result<v1::CheckRequest, ClientError> {
     let mut request = v1::CheckRequest {
-        cluster: cluster.to_owned(),
+        cluster: client.cluster.clone(),
         ..v1::CheckRequest::default()
     };
-    for part in resolve_parts(client, cluster, names, kinds)? {
+    for part in resolve_parts(client, names, kinds)? {
         match part {
             Part::Node(node) => request.nodes.push(node),
             Part::Switch(switch) => request.switches.push(switch),

@@ -255,7 +255,7 @@ fn wait_for_report(node: &str) -> Result<String, SetupError> {
 
 /// Returns the id of the cluster in which `name` is connected, or the reason why there is none.
 fn cluster_of_connected_node(client: &Client, name: &str) -> Result<String, String> {
-    let status = client.status(None, false);
+    let status = client.get_status(&v1::GetStatusRequest::default());
     let status = status.map_err(|error| error_chain(&error))?;
 
     for cluster in status.clusters.iter().rev() {

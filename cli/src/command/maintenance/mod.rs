@@ -15,7 +15,7 @@ use views::convert::VerdictExt;
 
 use super::action::ActionArg;
 use super::targets;
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::client::{ChecksClient, Client, ClientArgs, ClientError, ClusterArg};
 use crate::render::answer::OutputArgs;
 use crate::render::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::render::{answer, terminal, verdict};
@@ -142,9 +142,8 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 /// Asks for a maintenance, and returns the exit code and the output.
 fn begin_maintenance(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let response =
-        client.begin_maintenance(build_begin_request(&client, &args.cluster.name, begin)?)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
+    let response = client.begin_maintenance(build_begin_request(&client, begin)?)?;
 
     let text = args.output.format(&response, || {
         render_begin(&response, begin.action, terminal::width())
@@ -157,15 +156,18 @@ fn end_maintenance(
     name: &str,
     not_rebooted: bool,
 ) -> Result<v1::MaintenanceResponse, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
+    let (node, switch) = resolve_node_or_switch(&client, name)?;
 
-    client.end_maintenance(&v1::EndRequest {
-        cluster: args.cluster.name.clone(),
-        node,
-        switch,
-        not_rebooted,
-    })
+    client.call(
+        ChecksClient::end,
+        &v1::EndRequest {
+            cluster: args.cluster.name.clone(),
+            node,
+            switch,
+            not_rebooted,
+        },
+    )
 }
 
 fn break_maintenance(
@@ -173,33 +175,31 @@ fn break_maintenance(
     name: &str,
     reason: &str,
 ) -> Result<v1::MaintenanceResponse, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
+    let (node, switch) = resolve_node_or_switch(&client, name)?;
 
-    client.break_maintenance(&v1::BreakRequest {
-        cluster: args.cluster.name.clone(),
-        node,
-        switch,
-        reason: reason.to_owned(),
-    })
+    client.call(
+        ChecksClient::r#break,
+        &v1::BreakRequest {
+            cluster: args.cluster.name.clone(),
+            node,
+            switch,
+            reason: reason.to_owned(),
+        },
+    )
 }
 
 /// Returns the `node` and `switch` fields of a request. One of them is empty.
-fn resolve_node_or_switch(
-    client: &Client,
-    cluster: &str,
-    name: &str,
-) -> Result<(String, String), ClientError> {
-    let named = targets::check_request(client, cluster, &[name.to_owned()], &KINDS)?;
+fn resolve_node_or_switch(client: &Client, name: &str) -> Result<(String, String), ClientError> {
+    let named = targets::check_request(client, &[name.to_owned()], &KINDS)?;
     Ok((named.nodes.concat(), named.switches.concat()))
 }
 
 fn build_begin_request(
     client: &Client,
-    cluster: &str,
     begin: &BeginArgs,
 ) -> Result<v1::BeginRequest, ClientError> {
-    let mut check = targets::check_request(client, cluster, &begin.targets, &KINDS)?;
+    let mut check = targets::check_request(client, &begin.targets, &KINDS)?;
     check.action = begin.action.to_proto();
 
     let mut typed_again = Vec::new();
@@ -329,7 +329,7 @@ fn work_steps(maintenance: &v1::Maintenance, action: ActionArg, stops_ceph: bool
 }
 
 fn list_maintenances(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.list_maintenances(&args.cluster.name)?;
+    let list = Client::for_cluster(&args.client_args, &args.cluster.name)?.list_maintenances()?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }

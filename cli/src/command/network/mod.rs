@@ -13,7 +13,7 @@ use views::Symbol;
 use views::layout::item::Item;
 use views::layout::network;
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::client::{Client, ClientArgs, ClientError, ClusterArg, QueryClient};
 use crate::render::answer::OutputArgs;
 use crate::render::table::{render_line, render_table};
 use crate::render::{answer, terminal};
@@ -70,12 +70,7 @@ enum NetworkCommand {
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.what {
         Some(NetworkCommand::Test(options)) => {
-            let answer = test::run_tests(
-                options,
-                &args.client_args,
-                &args.cluster.name,
-                args.output.json,
-            );
+            let answer = test::run_tests(options, args);
             answer::print_verdict_or_error(answer, args.output.json)
         }
         None => answer::print(fetch_and_render(args), args.output.json),
@@ -83,7 +78,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
-    let client = Client::new(&args.client_args)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
     let mut request = v1::GetNetworkRequest {
         cluster: args.cluster.name.clone(),
         node: String::new(),
@@ -96,7 +91,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
             kinds.extend(filter::KINDS);
         }
 
-        let target = client.resolve(&request.cluster, name, &kinds)?;
+        let target = client.resolve(name, &kinds)?;
         match target.kind() {
             ThingKind::Node if args.to.is_none() => request.node = target.id,
             ThingKind::Node | ThingKind::Guest => {
@@ -106,7 +101,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
         }
     }
 
-    let mut network = client.get_network(&request)?;
+    let mut network = client.call(QueryClient::get_network, &request)?;
     if let Some(target) = only {
         filter::narrow_to_target(&mut network, &target);
         if network.networks.is_empty() && !args.output.json {

@@ -6,7 +6,7 @@ use views::layout::item::Item;
 use views::layout::network;
 
 use super::Args;
-use crate::client::{Client, ClientError};
+use crate::client::{Client, ClientError, QueryClient};
 use crate::render::table::{render_line, render_table};
 use crate::render::terminal;
 
@@ -26,7 +26,7 @@ pub(super) fn fetch_and_render(
             ThingKind::Guest => &[ThingKind::Storage],
             _ => &[ThingKind::Node, ThingKind::Storage],
         };
-        let to = client.resolve(&request.cluster, name, kinds)?;
+        let to = client.resolve(name, kinds)?;
         request.destination = if to.kind() == ThingKind::Node {
             to.id
         } else {
@@ -34,7 +34,7 @@ pub(super) fn fetch_and_render(
         };
     }
 
-    let traced = client.get_path(&request)?;
+    let traced = client.call(QueryClient::get_path, &request)?;
     let width = Some(terminal::table_width());
     Ok(args.output.format(&traced, || render_paths(&traced, width)))
 }

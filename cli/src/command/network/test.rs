@@ -9,7 +9,7 @@ use proto::v1::{self, FrameTestState};
 use views::block::HasBlock;
 use views::layout::network;
 
-use crate::client::{Client, ClientArgs, ClientError};
+use crate::client::{ChecksClient, Client, ClientError};
 use crate::exit;
 use crate::render::answer;
 use crate::render::table::render_table;
@@ -43,24 +43,19 @@ pub(super) struct Args {
 
 /// Starts the network tests and prints their progress until they end. Returns the exit code and the
 /// report.
-pub(super) fn run_tests(
-    args: &Args,
-    client_args: &ClientArgs,
-    cluster: &str,
-    is_json: bool,
-) -> Result<(u8, String), ClientError> {
-    let (client, width) = (Client::new(client_args)?, terminal::width());
+pub(super) fn run_tests(options: &Args, args: &super::Args) -> Result<(u8, String), ClientError> {
+    let (client, width) = (Client::new(&args.client_args)?, terminal::width());
     let mut request = v1::TestNetworkRequest {
-        cluster: cluster.to_owned(),
-        start: !args.dry_run,
+        cluster: args.cluster.name.clone(),
+        start: !options.dry_run,
     };
 
     let mut shown = 0;
     let results = loop {
-        let response = client.test_network(&request)?;
+        let response = client.call(ChecksClient::test_network, &request)?;
         request.start = false;
 
-        if !is_json && !args.dry_run {
+        if !args.output.json && !options.dry_run {
             for line in response.progress.iter().skip(shown) {
                 // If the output is closed, printing the result reports that.
                 let _ = terminal::print(&wrap(&escape(line), 2, width));
@@ -74,12 +69,12 @@ pub(super) fn run_tests(
         std::thread::sleep(POLL_INTERVAL);
     };
 
-    let (code, text) = if args.dry_run {
+    let (code, text) = if options.dry_run {
         (0, render_dry_run(&results, width))
     } else {
         render_results(&results, width)
     };
-    if is_json {
+    if args.output.json {
         return Ok((code, answer::to_line(&results)));
     }
     Ok((code, text))

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use proto::v1;
 
-use crate::client::{Client, ClientArgs, ClusterArg};
+use crate::client::{ChecksClient, Client, ClientArgs, ClusterArg};
 use crate::outcome;
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
@@ -76,11 +76,8 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn show_rollout(args: &Args) -> ExitCode {
-    let request = v1::GetRolloutRequest {
-        cluster: args.cluster.name.clone(),
-        ..Default::default()
-    };
-    let rollout = Client::new(&args.client_args).and_then(|client| client.get_rollout(&request));
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name);
+    let rollout = client.and_then(|client| client.plan_rollout());
 
     let width = terminal::width();
     let text = rollout.map(|rollout| {
@@ -106,6 +103,6 @@ fn change_rollout(
         must_reboot: false,
     };
     let client = Client::new(&args.client_args);
-    let response = client.and_then(|client| client.change_rollout(&request));
+    let response = client.and_then(|client| client.call(ChecksClient::change_rollout, &request));
     outcome::print(response, args.output.json)
 }

@@ -5,40 +5,23 @@ use std::fs;
 use facts::name::hardware_address::HardwareAddress;
 use facts::proxmox::guests::Guest;
 use facts::report::Fact;
-use proto::fact::ReadFact;
-use proto::v1;
 
 use crate::client::{Client, ClientError, own_node};
 
 /// Returns whether this machine is `node` or one of its guests.
-pub(super) fn runs_on_node(
-    client: &Client,
-    cluster: &str,
-    node: &str,
-) -> Result<bool, ClientError> {
+pub(super) fn runs_on_node(client: &Client, node: &str) -> Result<bool, ClientError> {
     if own_node::is_this_node(node) {
         return Ok(true);
     }
 
-    let request = v1::GetReportRequest {
-        cluster: cluster.to_owned(),
-        node: node.to_owned(),
-    };
-    let report = match client.get_report(&request) {
+    let facts = match client.facts_of(node) {
         // A node that has never reported gets no GO either.
         Err(ClientError::NotFound { .. }) => return Ok(false),
         other => other?,
     };
 
     let own = own_mac_addresses();
-    for aged in report.facts {
-        if let Some(Ok(read)) = aged.fact.map(ReadFact::try_from)
-            && has_guest_with_mac(&read.fact, &own)
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(facts.iter().any(|fact| has_guest_with_mac(fact, &own)))
 }
 
 fn own_mac_addresses() -> Vec<HardwareAddress> {

@@ -27,7 +27,7 @@ use super::evacuation::Evacuation;
 use super::login::Ssh;
 use super::upgrade::Simulation;
 use super::{Args, own_host, plan};
-use crate::client::{Client, ClientError};
+use crate::client::{ChecksClient, Client, ClientError};
 use crate::command::action::ActionArg;
 use crate::command::maintenance::parse_duration_s;
 use crate::command::maintenance::run::{
@@ -165,7 +165,6 @@ pub(super) fn run(args: &Args, options: &RunArgs) -> ExitCode {
 }
 
 struct Runner<'a> {
-    args: &'a Args,
     options: &'a RunArgs,
     client: Client,
     session: Session,
@@ -181,8 +180,8 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    fn new(args: &'a Args, options: &'a RunArgs) -> Result<Self, Stop> {
-        let client = Client::new(&args.client_args)?;
+    fn new(args: &Args, options: &'a RunArgs) -> Result<Self, Stop> {
+        let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
         if client.is_via_agent() {
             let why = "root on a node can reserve only that node. Run this as root on the collector. Or run \
                        `quorate-collector add operator NAME --out FILE` there, and pass that file with --identity";
@@ -194,7 +193,6 @@ impl<'a> Runner<'a> {
         let evacuation =
             (!options.no_evacuate).then(|| Evacuation::new(session.leftovers.clone(), timeout));
         Ok(Self {
-            args,
             options,
             client,
             session,
@@ -208,7 +206,7 @@ impl<'a> Runner<'a> {
 
     /// Returns the closing sentence when no node is left.
     fn run(&self) -> Result<String, Stop> {
-        let before = self.fetch_rollout(true)?;
+        let before = self.client.watch_rollout()?;
         let mut names = Vec::new();
         for node in &before.nodes {
             names.push(parse_node_name(&node.name)?);
@@ -232,7 +230,7 @@ impl<'a> Runner<'a> {
         }
 
         let is_opened_early = self.open_for_named_nodes()?;
-        let plan = self.fetch_rollout(false)?;
+        let plan = self.client.plan_rollout()?;
         let named = &self.options.nodes;
         if plan.state() == v1::RolloutState::Open
             && !named.is_empty()
@@ -253,7 +251,8 @@ impl<'a> Runner<'a> {
             return Ok(plan.summary);
         }
         let answer = self.confirm_plan(&plan);
-        if answer.is_err() && is_opened_early && self.fetch_rollout(true)?.number == plan.number {
+        if answer.is_err() && is_opened_early && self.client.watch_rollout()?.number == plan.number
+        {
             self.change_rollout(v1::RolloutChange::Cancel, Vec::new(), "not confirmed")?;
         }
         answer?;
@@ -276,7 +275,7 @@ impl<'a> Runner<'a> {
     /// Opens a rollout of the nodes that the operator has named, because only an open one has a plan for
     /// just those. Returns whether it did.
     fn open_for_named_nodes(&self) -> Result<bool, Stop> {
-        let plan = self.fetch_rollout(true)?;
+        let plan = self.client.watch_rollout()?;
         let mut nodes = self.options.nodes.clone();
         nodes.retain(|name| self.options.always_reboots() || is_pending(&plan, name));
         if nodes.is_empty() || plan.state() == v1::RolloutState::Open {
@@ -295,7 +294,7 @@ impl<'a> Runner<'a> {
     ) -> Result<String, Stop> {
         let mut left = BTreeSet::from_iter(confirmed.iter().cloned());
         loop {
-            let rollout = self.fetch_rollout(true)?;
+            let rollout = self.client.watch_rollout()?;
             let next = self.next_node(&rollout);
             let Some(node) = next.filter(|_| rollout.number == number) else {
                 self.restore_if_finished(&rollout)?;
@@ -304,10 +303,7 @@ impl<'a> Runner<'a> {
             left.retain(|name| is_pending(&rollout, name));
 
             // Finish what was begun before the next node starts.
-            let maintenances = self
-                .client
-                .list_maintenances(&self.args.cluster.name)?
-                .maintenances;
+            let maintenances = self.client.list_maintenances()?.maintenances;
             if let Some(maintenance) = maintenances
                 .iter()
                 .find(|maintenance| maintenance.is_held())
@@ -332,20 +328,11 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn fetch_rollout(&self, is_watch: bool) -> Result<v1::Rollout, ClientError> {
-        let cluster = self.args.cluster.name.clone();
-        self.client.get_rollout(&v1::GetRolloutRequest {
-            cluster,
-            is_watch,
-            ..Default::default()
-        })
-    }
-
     /// Shows the plan and asks the operator.
     fn confirm_plan(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
         let nodes = Vec::from_iter(pending_nodes(rollout));
         for node in &nodes {
-            if own_host::runs_on_node(&self.client, &self.args.cluster.name, &node.name)? {
+            if own_host::runs_on_node(&self.client, &node.name)? {
                 self.own_host.replace(Some(node.name.clone()));
             }
         }
@@ -380,7 +367,7 @@ impl<'a> Runner<'a> {
     /// Opens a rollout of these nodes unless one is open, and returns its number.
     fn open_rollout(&self, rollout: &v1::Rollout, nodes: Vec<String>) -> Result<u64, Stop> {
         let is_open = rollout.state() == v1::RolloutState::Open;
-        if is_open && self.fetch_rollout(true)?.number != rollout.number {
+        if is_open && self.client.watch_rollout()?.number != rollout.number {
             return Err(Stop::new(DECLINED, "it was closed meanwhile"));
         }
 
@@ -391,7 +378,7 @@ impl<'a> Runner<'a> {
             self.change_rollout(v1::RolloutChange::Start, Vec::new(), "updates")?;
         }
 
-        match self.fetch_rollout(true)?.number {
+        match self.client.watch_rollout()?.number {
             0 => Err(Stop::new(DECLINED, "it was closed at once")),
             number => Ok(number),
         }
@@ -403,13 +390,14 @@ impl<'a> Runner<'a> {
         nodes: Vec<String>,
         reason: &str,
     ) -> Result<(), Stop> {
-        let response = self.client.change_rollout(&v1::ChangeRolloutRequest {
-            cluster: self.args.cluster.name.clone(),
+        let request = v1::ChangeRolloutRequest {
+            cluster: self.client.cluster.clone(),
             change: change.into(),
             nodes,
             reason: reason.to_owned(),
             must_reboot: self.options.always_reboots(),
-        })?;
+        };
+        let response = self.client.call(ChecksClient::change_rollout, &request)?;
         let result = response.outcome.unwrap_or_default();
         if !result.is_done() {
             print_to_stderr(&outcome::render(&result, terminal::width()));
@@ -479,7 +467,7 @@ impl<'a> Runner<'a> {
     /// Stops the run unless `node` is still pending in the rollout `number`. Another operator can
     /// cancel or skip at any time.
     fn ensure_pending(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
-        let rollout = self.fetch_rollout(true)?;
+        let rollout = self.client.watch_rollout()?;
         if rollout.number == number && is_pending(&rollout, node.as_str()) {
             return Ok(());
         }
@@ -570,7 +558,7 @@ impl<'a> Runner<'a> {
         let name = name.as_str();
         let (begun, mut printed) = (Instant::now(), String::new());
         loop {
-            let rollout = self.fetch_rollout(true)?;
+            let rollout = self.client.watch_rollout()?;
             let is_open = rollout.number == number;
             let Some(node) = pending_nodes(&rollout).find(|node| is_open && node.name == name)
             else {

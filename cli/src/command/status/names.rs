@@ -20,7 +20,7 @@ pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
     thread::spawn(move || {
         let kinds = [ThingKind::Node, ThingKind::Switch];
         let targets =
-            Client::new(&client_args).and_then(|client| client.list_targets(&cluster, &kinds));
+            Client::for_cluster(&client_args, &cluster).and_then(|it| it.list_targets(&kinds));
         let _ = sender.send(targets);
     });
     let Ok(Ok(targets)) = receiver.recv_timeout(TIMEOUT) else {

@@ -27,9 +27,9 @@ pub(super) fn fetch_and_render(
     cluster: &str,
     name: &str,
 ) -> Result<String, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let target = client.resolve(cluster, name, &[])?;
-    let status = fetch_status(&client, cluster, &target)?;
+    let client = Client::for_cluster(&args.client_args, cluster)?;
+    let target = client.resolve(name, &[])?;
+    let status = fetch_status(&client, &target)?;
 
     if args.output.json {
         return Ok(answer::to_line(&TargetStatus { target, status }));
@@ -43,15 +43,11 @@ pub(super) fn fetch_and_render(
 }
 
 /// Fetches the status with only the problems that concern `target`.
-fn fetch_status(
-    client: &Client,
-    cluster: &str,
-    target: &v1::Thing,
-) -> Result<v1::GetStatusResponse, ClientError> {
+fn fetch_status(client: &Client, target: &v1::Thing) -> Result<v1::GetStatusResponse, ClientError> {
     // The number in an alert must still work when its problem is over.
     let is_problem = target.kind() == ThingKind::Problem;
     let mut status = client.complete_status(&v1::GetStatusRequest {
-        cluster: cluster.to_owned(),
+        cluster: client.cluster.clone(),
         with_closed_problems: is_problem,
         with_overview: !is_problem,
     })?;

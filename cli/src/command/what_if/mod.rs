@@ -10,7 +10,7 @@ use proto::v1::{self, ThingKind};
 
 use views::block::{self, Row};
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::client::{Client, ClientArgs, ClientError, ClusterArg, QueryClient};
 use crate::command::targets;
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
@@ -78,9 +78,9 @@ fn simulate_and_render(args: &Args) -> Result<String, ClientError> {
         return risks::fetch_and_render(args);
     }
 
-    let client = Client::new(&args.client_args)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
     let mut failures = Vec::new();
-    for part in targets::resolve_parts(&client, &args.cluster.name, &args.targets, &KINDS)? {
+    for part in targets::resolve_parts(&client, &args.targets, &KINDS)? {
         failures.push(v1::Failure {
             is_mute: args.hang && matches!(part, Part::Switch(_) | Part::Interface(_)),
             part: Some(part),
@@ -91,7 +91,7 @@ fn simulate_and_render(args: &Args) -> Result<String, ClientError> {
         cluster: args.cluster.name.clone(),
         failures,
     };
-    let simulation = client.what_if(&request)?;
+    let simulation = client.call(QueryClient::what_if, &request)?;
     let width = terminal::width();
     Ok(args
         .output

@@ -4,7 +4,7 @@ use facts::text::counted;
 use proto::v1;
 
 use super::Args;
-use crate::client::{Client, ClientError};
+use crate::client::{Client, ClientError, QueryClient};
 use crate::command::what_if::rank;
 use crate::render::terminal;
 
@@ -13,7 +13,7 @@ pub(crate) fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
         cluster: args.cluster.name.clone(),
         with_pairs: args.depth > 1,
     };
-    let found = Client::new(&args.client_args)?.list_risks(&request)?;
+    let found = Client::new(&args.client_args)?.call(QueryClient::list_risks, &request)?;
     let width = terminal::width();
     Ok(args
         .output

@@ -13,7 +13,6 @@ use facts::shell;
 use facts::text::counted;
 use jiff::Timestamp;
 use judge::report::why::{Line, Question};
-use proto::fact::ReadFact;
 use proto::v1;
 use views::convert::HasText;
 use views::layout::causes::{is_failure, is_weak_point};
@@ -42,20 +41,17 @@ pub(super) struct Records {
 
 /// Fetches the journal lines, problems and outages that the collector has for a post-mortem.
 pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records, ClientError> {
-    let client = Client::new(&args.client_args)?;
-    let cluster = &args.cluster.name;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
     let target = args.target.as_ref();
-    let target = target
-        .map(|name| client.resolve(cluster, name, &[]))
-        .transpose()?;
+    let target = target.map(|name| client.resolve(name, &[])).transpose()?;
     let status = client.complete_status(&v1::GetStatusRequest {
-        cluster: cluster.clone(),
+        cluster: client.cluster.clone(),
         with_closed_problems: true,
         with_overview: false,
     })?;
 
     let mut records = Records::default();
-    let mut changes = read_history(&client, cluster, question, &mut records.past)?;
+    let mut changes = read_history(&client, question, &mut records.past)?;
 
     let (mut problems, mut skews_ms) = (Vec::new(), BTreeMap::new());
     for cluster in status.clusters {
@@ -67,7 +63,7 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
     }
 
     let mut nodes = records.past.nodes.keys();
-    let ids = nodes.find_map(|node| fetch_corosync_ids(&client, cluster, node));
+    let ids = nodes.find_map(|node| fetch_corosync_ids(&client, node));
     records.past.ids = ids.unwrap_or_default();
 
     if let Some(target) = &target {
@@ -92,7 +88,6 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
 /// Adds the journal lines to `past`, and returns the losses of quorum and of links.
 fn read_history(
     client: &Client,
-    cluster: &str,
     question: &Question,
     past: &mut Past,
 ) -> Result<Vec<StoredChange>, ClientError> {
@@ -103,7 +98,7 @@ fn read_history(
         (question.begins(), None),
     ] {
         let request = v1::ListHistoryRequest {
-            cluster: cluster.to_owned(),
+            cluster: client.cluster.clone(),
             since_unix_ms: Some(since.as_millisecond()),
             last,
             ..v1::ListHistoryRequest::default()
@@ -146,19 +141,9 @@ fn add_node_status(past: &mut Past, status: &v1::NodeStatus, now: Timestamp) {
 }
 
 /// Reads the corosync ids from the corosync.conf of one node.
-fn fetch_corosync_ids(
-    client: &Client,
-    cluster: &str,
-    node: &NodeName,
-) -> Option<BTreeMap<u32, NodeName>> {
-    let request = v1::GetReportRequest {
-        cluster: cluster.to_owned(),
-        node: node.to_string(),
-    };
-    for aged in client.get_report(&request).ok()?.facts {
-        if let Some(Ok(read)) = aged.fact.map(ReadFact::try_from)
-            && let Fact::CorosyncConf(files) = &*read.fact
-        {
+fn fetch_corosync_ids(client: &Client, node: &NodeName) -> Option<BTreeMap<u32, NodeName>> {
+    for fact in client.facts_of(node.as_str()).ok()? {
+        if let Fact::CorosyncConf(files) = &*fact {
             let conf = files.known()?.local.as_ref()?;
             return Some(facts::corosync::conf::names_by_id(conf));
         }

@@ -96,7 +96,6 @@ impl Leftovers {
 /// through which the caller tells it the current stage.
 pub(super) fn spawn_signal_watcher(
     client: Client,
-    cluster: String,
     is_json: bool,
     leftovers: Leftovers,
 ) -> GuardProgress {
@@ -114,7 +113,7 @@ pub(super) fn spawn_signal_watcher(
         if let Some(name) = name {
             // The lock is held until the exit, so that no other command starts.
             let stage = shared_progress.lock();
-            report_and_exit(&client, &cluster, is_json, &stage, name, &leftovers);
+            report_and_exit(&client, is_json, &stage, name, &leftovers);
         }
     });
     progress
@@ -163,7 +162,6 @@ fn is_hangup_ignored() -> bool {
 /// Stops the command, reports the interruption by the signal `name`, and exits.
 fn report_and_exit(
     client: &Client,
-    cluster: &str,
     is_json: bool,
     stage: &GuardStage,
     name: &str,
@@ -190,7 +188,7 @@ fn report_and_exit(
     };
     if stage.maintenance.is_some() {
         outcome.is_maintenance_held = Some(true);
-        outcome.sentence = note_interruption(client, cluster, stage, name);
+        outcome.sentence = note_interruption(client, stage, name);
     } else if stage.activity.is_empty() {
         outcome.sentence = format!(
             "interrupted by {name} before the command was run; `quorate maintenance` shows if the maintenance began"
@@ -204,10 +202,10 @@ fn report_and_exit(
 }
 
 /// Adds a note to the maintenance that stays held, and returns the sentence for the operator.
-fn note_interruption(client: &Client, cluster: &str, stage: &GuardStage, name: &str) -> String {
+fn note_interruption(client: &Client, stage: &GuardStage, name: &str) -> String {
     let (node, activity) = (&stage.node, stage.activity);
     let note = format!("its run was interrupted by {name} while {activity}");
-    let not_noted = match client.add_note(cluster, node, &note) {
+    let not_noted = match client.add_note(node, &note) {
         Ok(answer) if answer.is_done() => String::new(),
         Ok(_) => "; the collector did not record that".to_owned(),
         Err(error) => format!(

@@ -17,7 +17,7 @@ use super::{
     GuardOutcome, HELD, NOT_BACK, NOT_KNOWN, NOT_VERIFIED, POLL_INTERVAL, REFUSED, UPGRADE_FAILED,
     WARNED, print_status, print_to_stderr,
 };
-use crate::client::{Client, ClientArgs, ClientError};
+use crate::client::{ChecksClient, Client, ClientArgs, ClientError};
 use crate::command::action::ActionArg;
 use crate::outcome;
 use crate::render::{terminal, verdict};
@@ -81,7 +81,6 @@ impl Job {
 /// Does jobs, one after the other. A process needs only one, because it handles the signals.
 pub(in crate::command) struct Session {
     client: Client,
-    cluster: String,
     is_json: bool,
     progress: GuardProgress,
     pub(in crate::command) leftovers: Leftovers,
@@ -95,14 +94,12 @@ impl Session {
     ) -> Result<Self, ClientError> {
         let leftovers = Leftovers::default();
         let progress = interrupted::spawn_signal_watcher(
-            Client::new(client_args)?,
-            cluster.to_owned(),
+            Client::for_cluster(client_args, cluster)?,
             is_json,
             leftovers.clone(),
         );
         Ok(Self {
-            client: Client::new(client_args)?,
-            cluster: cluster.to_owned(),
+            client: Client::for_cluster(client_args, cluster)?,
             is_json,
             progress,
             leftovers,
@@ -261,7 +258,7 @@ impl Session {
 
     fn check_request(&self, job: &Job) -> v1::CheckRequest {
         v1::CheckRequest {
-            cluster: self.cluster.clone(),
+            cluster: self.client.cluster.clone(),
             nodes: vec![job.node.clone()],
             action: job.action.to_proto(),
             ..v1::CheckRequest::default()
@@ -359,7 +356,7 @@ impl Session {
         &self,
         number: Option<u64>,
     ) -> Result<Option<v1::Maintenance>, ClientError> {
-        let all = self.client.list_maintenances(&self.cluster)?.maintenances;
+        let all = self.client.list_maintenances()?.maintenances;
         Ok(all.into_iter().find(|it| Some(it.number) == number))
     }
 
@@ -389,11 +386,7 @@ impl Session {
     }
 
     fn is_reboot_due(&self, job: &Job) -> bool {
-        let rollout = self.client.get_rollout(&v1::GetRolloutRequest {
-            cluster: self.cluster.clone(),
-            is_watch: true,
-            ..Default::default()
-        });
+        let rollout = self.client.watch_rollout();
         let mut nodes = rollout.iter().flat_map(|rollout| &rollout.nodes);
         nodes.any(|node| node.name == job.node && node.needs_reboot)
     }
@@ -401,18 +394,18 @@ impl Session {
     /// Notes why the maintenance stays open. In a rollout, the note sends a warning and lets the next run
     /// take over. If the note is lost, that run stops and says what to do.
     fn leave_open(&self, job: &Job, text: &str) {
-        let _ = self.client.add_note(&self.cluster, &job.node, text);
+        let _ = self.client.add_note(&job.node, text);
     }
 
     /// Asks the collector to end the maintenance, prints its answer, and returns whether it has.
     fn end(&self, job: &Job, not_rebooted: bool) -> bool {
-        let answer = self.client.end_maintenance(&v1::EndRequest {
-            cluster: self.cluster.clone(),
+        let request = v1::EndRequest {
+            cluster: self.client.cluster.clone(),
             node: job.node.clone(),
             not_rebooted,
             ..v1::EndRequest::default()
-        });
-        let answer = match answer {
+        };
+        let answer = match self.client.call(ChecksClient::end, &request) {
             Ok(answer) => answer,
             Err(error) => {
                 print_status(&error_chain(&error));

@@ -11,7 +11,7 @@ use super::{
     DECLINED, Runner, Stop, evacuation_reason, is_pending, maintenance_reason, parse_node_name,
     pending_nodes, print_lines,
 };
-use crate::client::ClientError;
+use crate::client::{ChecksClient, ClientError};
 use crate::command::action::ActionArg;
 use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, Tolerance, print_status};
 use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Observer, Step};
@@ -35,12 +35,13 @@ impl Observer for Runner<'_> {
 
 impl Runner<'_> {
     fn fetch_arrival(&self, node: &str, guests: &[GuestId]) -> Result<v1::Arrival, ClientError> {
-        let rollout = self.client.get_rollout(&v1::GetRolloutRequest {
-            cluster: self.args.cluster.name.clone(),
+        let request = v1::GetRolloutRequest {
+            cluster: self.client.cluster.clone(),
             is_watch: true,
             arrival_node: node.to_owned(),
             arriving_guests: guests.iter().map(ToString::to_string).collect(),
-        })?;
+        };
+        let rollout = self.client.call(ChecksClient::get_rollout, &request)?;
         Ok(rollout.arrival.unwrap_or_default())
     }
 
@@ -200,7 +201,7 @@ impl Runner<'_> {
     }
 
     fn fetch_rollout_node(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
-        let mut nodes = self.fetch_rollout(true)?.nodes.into_iter();
+        let mut nodes = self.client.watch_rollout()?.nodes.into_iter();
         let node = nodes.find(|node| node.name == name.as_str());
         node.ok_or_else(|| Stop::new(NOT_KNOWN, format!("{name} has left the cluster")))
     }
@@ -209,11 +210,7 @@ impl Runner<'_> {
     /// goes down.
     fn ensure_reserved(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
         let own_reason = evacuation_reason(&maintenance_reason(number));
-        for maintenance in self
-            .client
-            .list_maintenances(&self.args.cluster.name)?
-            .maintenances
-        {
+        for maintenance in self.client.list_maintenances()?.maintenances {
             if maintenance.reason == own_reason
                 && maintenance.state() == v1::MaintenanceState::Granted
             {
@@ -275,11 +272,11 @@ impl Runner<'_> {
 
         // There is no record if an earlier run has ended between these two steps.
         if self.is_evacuated(node.as_str()) {
-            self.undo_evacuation(evacuation, &self.fetch_rollout(true)?, node.as_str())?;
+            self.undo_evacuation(evacuation, &self.client.watch_rollout()?, node.as_str())?;
         }
 
         // Somebody can have cancelled the rollout while the guests moved.
-        let rollout = self.fetch_rollout(true)?;
+        let rollout = self.client.watch_rollout()?;
         if rollout.state() == v1::RolloutState::Open {
             self.change_rollout(
                 v1::RolloutChange::Restore,
@@ -315,10 +312,7 @@ impl Runner<'_> {
         rollout: &v1::Rollout,
         name: &str,
     ) -> Result<(), Stop> {
-        let maintenances = self
-            .client
-            .list_maintenances(&self.args.cluster.name)?
-            .maintenances;
+        let maintenances = self.client.list_maintenances()?.maintenances;
         if let Some(maintenance) = maintenances
             .iter()
             .find(|maintenance| maintenance.is_held())

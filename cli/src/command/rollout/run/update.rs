@@ -51,7 +51,7 @@ impl Runner<'_> {
     fn wait_for_lists(&self) -> Result<(), Stop> {
         let begun = Instant::now();
         loop {
-            let rollout = self.fetch_rollout(true)?;
+            let rollout = self.client.watch_rollout()?;
             let (mut is_current, mut overlooked) = (true, Vec::new());
             for (name, simulation) in self.simulations.borrow().iter() {
                 let node = rollout.nodes.iter().find(|it| it.name == name.as_str());
@@ -111,7 +111,7 @@ impl Runner<'_> {
             self.wait_until_done(number, node, Duration::ZERO)?;
         }
 
-        let rollout = self.fetch_rollout(true)?;
+        let rollout = self.client.watch_rollout()?;
         let planned = pending_nodes(&rollout).find(|it| it.name == node.as_str());
         match planned {
             Some(planned) if planned.needs_reboot => {
@@ -199,8 +199,7 @@ impl Runner<'_> {
     fn reboot(&self, number: u64, node: &NodeName, planned: &v1::RolloutNode) -> Result<(), Stop> {
         let mut job = self.job(number, node, ActionArg::Reboot);
         // The guest with this command can have moved away since the plan.
-        job.is_own_host =
-            own_host::runs_on_node(&self.client, &self.args.cluster.name, node.as_str())?;
+        job.is_own_host = own_host::runs_on_node(&self.client, node.as_str())?;
         if job.is_own_host && job.verify.is_some() {
             let why =
                 format!("--verify would go down with {node}; run this elsewhere, or without it");
@@ -247,7 +246,7 @@ impl Runner<'_> {
             return Ok(());
         }
 
-        let rollout = self.fetch_rollout(true)?;
+        let rollout = self.client.watch_rollout()?;
         if pending_nodes(&rollout).any(|node| node.name == name.as_str() && node.updates() > 0) {
             let why = "it is back, and its updates still wait";
             self.change_rollout(v1::RolloutChange::Skip, vec![name.to_string()], why)?;

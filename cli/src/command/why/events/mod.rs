@@ -101,12 +101,9 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
         let _ = writeln!(anstream::stderr(), "waiting for events; Ctrl-C ends it");
     }
 
-    let client = Client::new(&args.client_args)?;
+    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
     let node = match &args.target {
-        Some(name) => {
-            let kinds = [v1::ThingKind::Node];
-            client.resolve(&args.cluster.name, name, &kinds)?.id
-        }
+        Some(name) => client.resolve(name, &[v1::ThingKind::Node])?.id,
         None => String::new(),
     };
     client.stream_history(args.history_request(node), &mut reader)?;
