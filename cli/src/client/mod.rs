@@ -193,8 +193,8 @@ pub(crate) enum AddressError {
     Broken { address: String, source: Status },
     #[error("{address} closed the stream")]
     Ended { address: String },
-    #[error("the agent of this node ({}) cannot forward the request: {why}", socket.display())]
-    Agent { socket: PathBuf, why: String },
+    #[error("the agent of this node ({SOCKET}) cannot forward the request: {0}")]
+    Agent(String),
 }
 
 impl AddressError {
@@ -312,10 +312,8 @@ impl Client {
 
     /// Creates a client that sends its requests through this node's agent.
     pub(crate) fn through_agent() -> Self {
-        let socket = PathBuf::from(SOCKET);
-        let servers = vec![Server::Agent { socket }];
         Self {
-            servers,
+            servers: vec![Server::Agent],
             file: None,
             deadline: DEADLINE,
             cluster: String::new(),
@@ -327,12 +325,11 @@ impl Client {
         &self,
         request: &v1::GetStatusRequest,
     ) -> Result<v1::GetStatusResponse, ClientError> {
-        let cluster = Some(request.cluster.as_str()).filter(|name| !name.is_empty());
         self.query_all_members(|member| {
             let (address, answer) = member.call_with_address(&async |channel| {
                 QueryClient::over(channel).get_status(request.clone()).await
             })?;
-            status_or_error(address, cluster, answer)
+            status_or_error(address, &request.cluster, answer)
         })
     }
 
@@ -353,7 +350,7 @@ impl Client {
 
     /// Whether requests go through this node's agent, for lack of an operator's file.
     pub(crate) fn is_via_agent(&self) -> bool {
-        matches!(self.servers.first(), Some(Server::Agent { .. }))
+        matches!(self.servers.first(), Some(Server::Agent))
     }
 
     /// Fetches the latest facts of a node, without those that this version cannot read.
@@ -406,14 +403,13 @@ fn fall_back_to_agent(
     client_args: &ClientArgs,
     tried: Vec<PathBuf>,
 ) -> Result<Client, ClientError> {
-    let socket = PathBuf::from(SOCKET);
-    if !socket.exists() {
+    if !Path::new(SOCKET).exists() {
         return Err(ClientError::NoIdentity { tried });
     }
     if client_args.collector.is_some() {
         return Err(ClientError::NoIdentityFor { tried });
     }
-    if let Err(error) = std::os::unix::net::UnixStream::connect(&socket)
+    if let Err(error) = std::os::unix::net::UnixStream::connect(SOCKET)
         && error.kind() == io::ErrorKind::PermissionDenied
     {
         return Err(ClientError::NotRoot { tried });
@@ -428,7 +424,7 @@ async fn call_server<T>(
     deadline: Duration,
     question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
 ) -> Result<(String, Result<T, Status>), AddressError> {
-    let server::ServerConnection { address, channel } = server.connect().await?;
+    let (address, channel) = server.connect().await?;
     match tokio::time::timeout(deadline, question(channel)).await {
         Err(_) => Err(AddressError::Late { address, deadline }),
         Ok(Ok(answer)) => Ok((address, Ok(answer.into_inner()))),
@@ -452,27 +448,24 @@ fn is_transport_error(status: &Status) -> bool {
 /// error.
 fn status_or_error(
     address: String,
-    cluster: Option<&str>,
+    cluster: &str,
     answer: Result<v1::GetStatusResponse, Status>,
 ) -> Result<v1::GetStatusResponse, ClientError> {
-    match (answer, cluster) {
-        (Ok(status), Some(cluster)) if status.clusters.is_empty() && status.store.is_none() => {
-            Err(ClientError::NoSuchCluster {
-                address,
-                cluster: cluster.to_owned(),
-            })
-        }
-        (Ok(status), _) => Ok(v1::GetStatusResponse {
+    let is_unknown = match &answer {
+        Ok(status) => status.clusters.is_empty() && status.store.is_none(),
+        Err(status) => status.code() == Code::NotFound,
+    };
+    if is_unknown && !cluster.is_empty() {
+        let cluster = cluster.to_owned();
+        return Err(ClientError::NoSuchCluster { address, cluster });
+    }
+
+    match answer {
+        Ok(status) => Ok(v1::GetStatusResponse {
             address: Some(address),
             ..status
         }),
-        (Err(status), Some(cluster)) if status.code() == Code::NotFound => {
-            Err(ClientError::NoSuchCluster {
-                address,
-                cluster: cluster.to_owned(),
-            })
-        }
-        (Err(status), _) => Err(ClientError::Refused { address, status }),
+        Err(status) => Err(ClientError::Refused { address, status }),
     }
 }
 

@@ -3,7 +3,6 @@
 //! a caller is allowed to do.
 
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,9 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::{AddressError, AlertsClient, ChecksClient, DeliveryClient, PageClient, QueryClient};
+use super::{
+    AddressError, AlertsClient, ChecksClient, DeliveryClient, PageClient, QueryClient, SOCKET,
+};
 
 /// The timeout for the local agent's response. It includes the time that the agent needs to connect
 /// to a collector.
@@ -35,9 +36,8 @@ pub(super) enum Server {
         address: String,
         tls: Arc<ClientConfig>,
     },
-    Agent {
-        socket: PathBuf,
-    },
+    /// This node's agent, at [`SOCKET`].
+    Agent,
 }
 
 /// The channel that requests are sent over.
@@ -94,31 +94,22 @@ impl Interceptor for AgentHeaders {
     }
 }
 
-/// A connection to a collector, with its address.
-pub(super) struct ServerConnection {
-    pub(super) address: String,
-    pub(super) channel: GrpcChannel,
-}
-
 impl Server {
-    pub(super) async fn connect(&self) -> Result<ServerConnection, AddressError> {
+    /// Returns the address of the collector, and a channel to it.
+    pub(super) async fn connect(&self) -> Result<(String, GrpcChannel), AddressError> {
         let (address, channel, is_root) = match self {
             Self::Collector { address, tls } => {
                 let channel = dial(address, Arc::clone(tls)).await?;
                 (address.clone(), channel, false)
             }
-            Self::Agent { socket } => {
-                let connected = connect_via_agent(socket).await;
-                let (address, stream) = connected.map_err(|why| AddressError::Agent {
-                    socket: socket.clone(),
-                    why,
-                })?;
+            Self::Agent => {
+                let (address, stream) = connect_via_agent().await.map_err(AddressError::Agent)?;
                 let channel = channel_over(&address, stream).await?;
                 (address, channel, true)
             }
         };
         let channel = InterceptedService::new(channel, AgentHeaders { is_root });
-        Ok(ServerConnection { address, channel })
+        Ok((address, channel))
     }
 }
 
@@ -130,8 +121,8 @@ struct ConnectAnswer {
 }
 
 /// Returns the collector's address and a stream to it, or the reason why the agent gives none.
-async fn connect_via_agent(socket: &Path) -> Result<(String, UnixStream), String> {
-    let (line, stream) = match timeout(TIMEOUT, request_forwarding(socket)).await {
+async fn connect_via_agent() -> Result<(String, UnixStream), String> {
+    let (line, stream) = match timeout(TIMEOUT, request_forwarding()).await {
         Ok(Ok(answered)) => answered,
         Ok(Err(error)) => return Err(error.to_string()),
         Err(_) => return Err(format!("it did not answer within {} s", TIMEOUT.as_secs())),
@@ -148,8 +139,8 @@ async fn connect_via_agent(socket: &Path) -> Result<(String, UnixStream), String
 
 /// Asks the agent to connect this socket to a collector. Returns its one-line answer and the
 /// stream.
-async fn request_forwarding(socket: &Path) -> io::Result<(Vec<u8>, UnixStream)> {
-    let mut stream = UnixStream::connect(socket).await?;
+async fn request_forwarding() -> io::Result<(Vec<u8>, UnixStream)> {
+    let mut stream = UnixStream::connect(SOCKET).await?;
     stream.write_all(b"collector\n").await?;
     let line = read_line(&mut stream).await?;
     Ok((line, stream))
