@@ -1,74 +1,23 @@
-//! Prints the outcome of a request that changes something: DONE, REFUSED or UNKNOWN.
-
-use std::process::ExitCode;
+//! Formats the outcome of a request that changes something: DONE, REFUSED or UNKNOWN.
 
 use proto::v1;
-use serde::Serialize;
 use views::block::{self, HasBlock};
 
-use crate::client::ClientError;
 use crate::exit;
+use crate::render::terminal;
 use crate::render::terminal::{BAD, GOOD, PLAIN};
-use crate::render::{answer, terminal};
 
 const REFUSED: u8 = 2;
 
-/// A response that carries an outcome.
-pub(crate) trait HasOutcome: Serialize {
-    fn into_outcome(self) -> Option<v1::Outcome>;
-
-    /// The lines that follow the outcome.
-    fn details(&self, _width: Option<usize>) -> String {
-        String::new()
-    }
-}
-
-impl HasOutcome for v1::MuteResponse {
-    fn into_outcome(self) -> Option<v1::Outcome> {
-        self.outcome
-    }
-}
-
-impl HasOutcome for v1::MaintenanceResponse {
-    fn into_outcome(self) -> Option<v1::Outcome> {
-        self.outcome
-    }
-
-    fn details(&self, width: Option<usize>) -> String {
-        let ended = self
-            .maintenance
-            .iter()
-            .filter(|maintenance| !maintenance.is_held());
-        ended
-            .map(|maintenance| render_differences(maintenance, width))
-            .collect()
-    }
-}
-
-impl HasOutcome for v1::ChangeRolloutResponse {
-    fn into_outcome(self) -> Option<v1::Outcome> {
-        self.outcome
-    }
-}
-
-/// Prints the response, and returns exit code 0 for DONE, 2 for REFUSED or 3 for UNKNOWN.
-pub(crate) fn print(response: Result<impl HasOutcome, ClientError>, is_json: bool) -> ExitCode {
-    let coded = response.map(|response| {
-        let json = is_json.then(|| answer::to_line(&response));
-        let details = response.details(terminal::width());
-        let outcome = response.into_outcome().unwrap_or_default();
-        let text = json.unwrap_or_else(|| render(&outcome, terminal::width()) + &details);
-        (exit_code(&outcome), text)
-    });
-    answer::print_verdict_or_error(coded, is_json)
-}
-
-fn exit_code(outcome: &v1::Outcome) -> u8 {
-    match outcome.status() {
+/// Returns the exit code, which is 0 for DONE, 2 for REFUSED or 3 for UNKNOWN, and the text.
+pub(crate) fn code_and_text(outcome: Option<&v1::Outcome>) -> (u8, String) {
+    let outcome = outcome.cloned().unwrap_or_default();
+    let code = match outcome.status() {
         v1::OutcomeStatus::Done => 0,
         v1::OutcomeStatus::Refused => REFUSED,
         v1::OutcomeStatus::Unknown | v1::OutcomeStatus::Unspecified => exit::UNKNOWN,
-    }
+    };
+    (code, render(&outcome, terminal::width()))
 }
 
 pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
@@ -80,6 +29,14 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
         text += &block::to_text(&reason.rows(), 4, width);
     }
     text
+}
+
+/// Formats the comparison of before and after, if the response has a maintenance that is over.
+pub(crate) fn render_ending(response: &v1::MaintenanceResponse) -> String {
+    match &response.maintenance {
+        Some(ended) if !ended.is_held() => render_differences(ended, terminal::width()),
+        _ => String::new(),
+    }
 }
 
 /// Formats the comparison of a maintenance's nodes before and after.

@@ -81,7 +81,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         ));
         return ExitCode::from(exit::USAGE);
     };
-    outcome::print(mute_or_unmute(args, number), args.output.json)
+    let coded = mute_or_unmute(args, number).map(|response| {
+        let (code, text) = outcome::code_and_text(response.outcome.as_ref());
+        (code, args.output.format(&response, || text))
+    });
+    answer::print_verdict_or_error(coded, args.output.json)
 }
 
 fn mute_or_unmute(args: &Args, problem: u64) -> Result<v1::MuteResponse, ClientError> {

@@ -68,20 +68,23 @@ enum MaintenanceCommand {
     Begin(BeginArgs),
     Run(run::Args),
     /// End your maintenance; refused until the node is back and healthy
-    End {
-        /// The node or switch that is in maintenance
-        #[arg(value_name = "THING")]
-        target: String,
-        /// End it although the node was not rebooted
-        #[arg(long)]
-        not_rebooted: bool,
-        /// End it now, also somebody else's; your name and reason are logged
-        #[arg(long, requires = "reason", conflicts_with = "not_rebooted")]
-        force: bool,
-        /// Why you end it by force
-        #[arg(long, requires = "force")]
-        reason: Option<String>,
-    },
+    End(EndArgs),
+}
+
+#[derive(Debug, clap::Args)]
+struct EndArgs {
+    /// The node or switch that is in maintenance
+    #[arg(value_name = "THING")]
+    target: String,
+    /// End it although the node was not rebooted
+    #[arg(long)]
+    not_rebooted: bool,
+    /// End it now, also somebody else's; your name and reason are logged
+    #[arg(long, requires = "reason", conflicts_with = "not_rebooted")]
+    force: bool,
+    /// Why you end it by force
+    #[arg(long, requires = "force")]
+    reason: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -127,16 +130,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         MaintenanceCommand::Begin(begin) => {
             answer::print_verdict_or_error(begin_maintenance(args, begin), is_json)
         }
-        MaintenanceCommand::End {
-            target,
-            reason: Some(reason),
-            ..
-        } => outcome::print(break_maintenance(args, target, reason), is_json),
-        MaintenanceCommand::End {
-            target,
-            not_rebooted,
-            ..
-        } => outcome::print(end_maintenance(args, target, *not_rebooted), is_json),
+        MaintenanceCommand::End(end) => {
+            answer::print_verdict_or_error(end_maintenance(args, end), is_json)
+        }
     }
 }
 
@@ -151,48 +147,35 @@ fn begin_maintenance(args: &Args, begin: &BeginArgs) -> Result<(u8, String), Cli
     Ok((begin_exit_code(&response), text))
 }
 
-fn end_maintenance(
-    args: &Args,
-    name: &str,
-    not_rebooted: bool,
-) -> Result<v1::MaintenanceResponse, ClientError> {
+/// Ends a maintenance, by force if there is a reason. Returns the exit code and the output.
+fn end_maintenance(args: &Args, end: &EndArgs) -> Result<(u8, String), ClientError> {
     let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
-    let (node, switch) = resolve_node_or_switch(&client, name)?;
+    let named = targets::check_request(&client, std::slice::from_ref(&end.target), &KINDS)?;
+    // One of the two is empty.
+    let (node, switch) = (named.nodes.concat(), named.switches.concat());
+    let cluster = named.cluster;
 
-    client.call(
-        ChecksClient::end,
-        &v1::EndRequest {
-            cluster: args.cluster.name.clone(),
+    let response = if let Some(reason) = end.reason.clone() {
+        let request = v1::BreakRequest {
+            cluster,
             node,
             switch,
-            not_rebooted,
-        },
-    )
-}
-
-fn break_maintenance(
-    args: &Args,
-    name: &str,
-    reason: &str,
-) -> Result<v1::MaintenanceResponse, ClientError> {
-    let client = Client::for_cluster(&args.client_args, &args.cluster.name)?;
-    let (node, switch) = resolve_node_or_switch(&client, name)?;
-
-    client.call(
-        ChecksClient::r#break,
-        &v1::BreakRequest {
-            cluster: args.cluster.name.clone(),
+            reason,
+        };
+        client.call(ChecksClient::r#break, &request)?
+    } else {
+        let request = v1::EndRequest {
+            cluster,
             node,
             switch,
-            reason: reason.to_owned(),
-        },
-    )
-}
+            not_rebooted: end.not_rebooted,
+        };
+        client.call(ChecksClient::end, &request)?
+    };
 
-/// Returns the `node` and `switch` fields of a request. One of them is empty.
-fn resolve_node_or_switch(client: &Client, name: &str) -> Result<(String, String), ClientError> {
-    let named = targets::check_request(client, &[name.to_owned()], &KINDS)?;
-    Ok((named.nodes.concat(), named.switches.concat()))
+    let (code, mut text) = outcome::code_and_text(response.outcome.as_ref());
+    text += &outcome::render_ending(&response);
+    Ok((code, args.output.format(&response, || text)))
 }
 
 fn build_begin_request(

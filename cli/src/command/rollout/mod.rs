@@ -104,5 +104,9 @@ fn change_rollout(
     };
     let client = Client::new(&args.client_args);
     let response = client.and_then(|client| client.call(ChecksClient::change_rollout, &request));
-    outcome::print(response, args.output.json)
+    let coded = response.map(|response| {
+        let (code, text) = outcome::code_and_text(response.outcome.as_ref());
+        (code, args.output.format(&response, || text))
+    });
+    answer::print_verdict_or_error(coded, args.output.json)
 }

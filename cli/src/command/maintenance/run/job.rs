@@ -413,7 +413,7 @@ impl Session {
             }
         };
 
-        print_to_stderr(&outcome::HasOutcome::details(&answer, terminal::width()));
+        print_to_stderr(&outcome::render_ending(&answer));
         if let Some(refusal) = answer.outcome.as_ref().filter(|it| !it.is_done()) {
             print_to_stderr(&outcome::render(refusal, terminal::width()));
         }
