@@ -169,8 +169,8 @@ struct Runner<'a> {
     client: Client,
     session: Session,
     login: Ssh,
-    /// `None` with `--no-evacuate`.
-    evacuation: Option<Evacuation>,
+    /// With `--no-evacuate` it loads no record, so it has nothing to restore.
+    evacuation: Evacuation,
     /// Empty until this run has simulated the upgrade.
     simulations: RefCell<BTreeMap<NodeName, Simulation>>,
     /// The node that runs this command, itself or in a guest, when the plan is confirmed.
@@ -189,9 +189,7 @@ impl<'a> Runner<'a> {
         }
 
         let session = Session::open(&args.client_args, &args.cluster.name, args.output.json)?;
-        let timeout = options.time_limit();
-        let evacuation =
-            (!options.no_evacuate).then(|| Evacuation::new(session.leftovers.clone(), timeout));
+        let evacuation = Evacuation::new(session.leftovers.clone(), options.time_limit());
         Ok(Self {
             options,
             client,
@@ -304,10 +302,7 @@ impl<'a> Runner<'a> {
 
             // Finish what was begun before the next node starts.
             let maintenances = self.client.list_maintenances()?.maintenances;
-            if let Some(maintenance) = maintenances
-                .iter()
-                .find(|maintenance| maintenance.is_held())
-            {
+            if let Some(maintenance) = maintenances.iter().find(|it| it.is_held()) {
                 left.retain(|name| !maintenance.nodes.contains(name));
                 self.resume_maintenance(plan, number, maintenance)?;
                 continue;
@@ -427,8 +422,8 @@ impl<'a> Runner<'a> {
             State::Waiting => {
                 stop_at_collector(node)?;
                 self.simulate_once(rollout)?;
-                if let Some(evacuation) = &self.evacuation {
-                    self.evacuate(evacuation, number, &name)?;
+                if !self.options.no_evacuate {
+                    self.evacuate(number, &name)?;
                 }
                 self.upgrade_and_reboot(number, &name)?;
                 return self.wait_until_done(number, &name, GRACE);
@@ -483,17 +478,14 @@ impl<'a> Runner<'a> {
         number: u64,
         maintenance: &v1::Maintenance,
     ) -> Result<(), Stop> {
-        let Some(name) = maintenance.nodes.first() else {
+        // The name goes into `--verify`.
+        let is_planned = |name: &&String| plan.nodes.iter().any(|node| node.name == **name);
+        let Some(name) = maintenance.nodes.first().filter(is_planned) else {
             return Err(self.stop_for_open_maintenance(maintenance));
         };
-        // The name goes into `--verify`.
-        if !plan.nodes.iter().any(|node| node.name == *name) {
-            return Err(self.stop_for_open_maintenance(maintenance));
-        }
 
         let node = parse_node_name(name)?;
-        let evacuation = self.evacuation.as_ref();
-        let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
+        let is_orphaned = self.evacuation.is_orphaned(&node);
 
         match Resumption::of(maintenance, &maintenance_reason(number), is_orphaned) {
             Resumption::Wait(action) => {
@@ -508,10 +500,8 @@ impl<'a> Runner<'a> {
                 Ok(())
             }
             Resumption::Repeat => {
-                if !self
-                    .session
-                    .abandon(&self.job(number, &node, ActionArg::Reboot))
-                {
+                let job = self.job(number, &node, ActionArg::Reboot);
+                if !self.session.abandon(&job) {
                     return Err(self.stop_for_open_maintenance(maintenance));
                 }
                 Ok(())

@@ -52,11 +52,11 @@ impl Runner<'_> {
         plan: &v1::Rollout,
         names: &[NodeName],
     ) -> Result<Option<String>, Stop> {
-        let Some(evacuation) = &self.evacuation else {
+        if self.options.no_evacuate {
             return Ok(None);
-        };
+        }
 
-        if let Err(error) = evacuation.load_record(names) {
+        if let Err(error) = self.evacuation.load_record(names) {
             let why = format!(
                 "{}. `ssh root@NODE` must work from here, without a question",
                 error_chain(&error)
@@ -64,14 +64,14 @@ impl Runner<'_> {
             return Err(Stop::new(EVACUATION_FAILED, why));
         }
 
-        let Some(node) = evacuation.evacuated_node() else {
+        let Some(node) = self.evacuation.evacuated_node() else {
             return Ok(None);
         };
         print_status(&format!("an earlier run has not restored {node}"));
         let has_work = pending_nodes(plan).next().is_some();
         let is_open = plan.state() == v1::RolloutState::Open;
         let is_skipped = node_has_state(plan, node.as_str(), State::Skipped);
-        if has_work && is_open && evacuation.belongs_to_rollout(plan.number) && !is_skipped {
+        if has_work && is_open && self.evacuation.belongs_to_rollout(plan.number) && !is_skipped {
             return Ok(None);
         }
 
@@ -83,7 +83,7 @@ impl Runner<'_> {
         if !terminal::confirm(&question) {
             return Err(Stop::new(DECLINED, "it was not confirmed"));
         }
-        self.undo_evacuation(evacuation, plan, node.as_str())?;
+        self.undo_evacuation(plan, node.as_str())?;
 
         if has_work && is_open {
             return Ok(None);
@@ -98,35 +98,23 @@ impl Runner<'_> {
 
     /// Allows the restarts that the plan has shown for these nodes.
     pub(super) fn allow_shown_restarts(&self, nodes: &[&v1::RolloutNode]) -> Result<(), Stop> {
-        let Some(evacuation) = &self.evacuation else {
-            return Ok(());
-        };
-
         for node in nodes {
             let name = parse_node_name(&node.name)?;
             for guest in moving_guests(node) {
-                evacuation.allow_restart(&name, guest);
+                self.evacuation.allow_restart(&name, guest);
             }
         }
         Ok(())
     }
 
     pub(super) fn is_evacuated(&self, name: &str) -> bool {
-        let node = self
-            .evacuation
-            .as_ref()
-            .and_then(Evacuation::evacuated_node);
+        let node = self.evacuation.evacuated_node();
         node.is_some_and(|node| node.as_str() == name)
     }
 
     /// Reserves the node, moves its guests away, and ends that maintenance again.
-    pub(super) fn evacuate(
-        &self,
-        evacuation: &Evacuation,
-        number: u64,
-        node: &NodeName,
-    ) -> Result<(), Stop> {
-        evacuation.wait_for_earlier_moves(node)?;
+    pub(super) fn evacuate(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
+        self.evacuation.wait_for_earlier_moves(node)?;
 
         print_status(&format!("evacuating {node}"));
         let action = match self.options.no_upgrade {
@@ -148,7 +136,7 @@ impl Runner<'_> {
         })?;
 
         self.session.set_activity("it moved the guests away");
-        let result = self.empty_node(evacuation, number, node);
+        let result = self.empty_node(number, node);
         let has_ended = self.session.abandon(&job);
         result?;
 
@@ -161,19 +149,14 @@ impl Runner<'_> {
 
     /// Performs the steps of the evacuation. Before each, it checks that the node is still pending
     /// and reserved.
-    fn empty_node(
-        &self,
-        evacuation: &Evacuation,
-        number: u64,
-        node: &NodeName,
-    ) -> Result<(), Stop> {
+    fn empty_node(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
         let planned = self.fetch_rollout_node(node)?;
-        let steps = evacuation_steps(&planned, &evacuation.nodes())?;
+        let steps = evacuation_steps(&planned, &self.evacuation.nodes())?;
         if self.expects_reboot(&planned) {
             self.confirm_guest_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
         }
         for guest in moving_guests(&planned) {
-            confirm_restart(evacuation, node, guest)?;
+            confirm_restart(&self.evacuation, node, guest)?;
         }
 
         let first_back = planned.guests.iter().filter(|guest| guest.returns_first);
@@ -183,15 +166,15 @@ impl Runner<'_> {
             vec![node.to_string()],
             "evacuation",
         )?;
-        evacuation.begin(node, number, &first_back)?;
+        self.evacuation.begin(node, number, &first_back)?;
         for step in &steps {
             loop {
                 self.ensure_pending(number, node)?;
                 self.ensure_reserved(number, node)?;
-                match evacuation.perform(node, step, self) {
+                match self.evacuation.perform(node, step, self) {
                     // HA can have a container that the collector did not list.
                     Err(EvacuationError::UnconfirmedRestart { guest }) => {
-                        confirm_restart(evacuation, node, guest)?;
+                        confirm_restart(&self.evacuation, node, guest)?;
                     }
                     result => break result?,
                 }
@@ -224,11 +207,11 @@ impl Runner<'_> {
 
     /// Asks before the reboot stops a guest that has started or arrived since the evacuation.
     pub(super) fn confirm_remaining_guests(&self, node: &NodeName) -> Result<(), Stop> {
-        let Some(evacuation) = &self.evacuation else {
+        if self.options.no_evacuate {
             return Ok(());
-        };
+        }
 
-        let list = evacuation.guests(node)?;
+        let list = self.evacuation.guests(node)?;
         let mut guests = self.fetch_rollout_node(node)?.guests;
         guests.retain(|guest| {
             GuestId::parse(&guest.id).is_none_or(|id| list.node_of(id) == Some(node))
@@ -264,15 +247,15 @@ impl Runner<'_> {
 
     /// Restores a node that is updated and healthy, and tells the rollout, which then counts it as done.
     pub(super) fn bring_guests_back(&self, node: &NodeName) -> Result<(), Stop> {
-        let Some(evacuation) = &self.evacuation else {
+        if self.options.no_evacuate {
             let why =
                 format!("the guests of {node} are still away; run this without --no-evacuate");
             return Err(Stop::new(exit::USAGE, why));
-        };
+        }
 
         // There is no record if an earlier run has ended between these two steps.
         if self.is_evacuated(node.as_str()) {
-            self.undo_evacuation(evacuation, &self.client.watch_rollout()?, node.as_str())?;
+            self.undo_evacuation(&self.client.watch_rollout()?, node.as_str())?;
         }
 
         // Somebody can have cancelled the rollout while the guests moved.
@@ -289,34 +272,23 @@ impl Runner<'_> {
 
     /// Restores the evacuated node, unless the rollout still has work on it. Returns whether it did.
     pub(super) fn restore_if_finished(&self, rollout: &v1::Rollout) -> Result<bool, Stop> {
-        let Some(evacuation) = &self.evacuation else {
-            return Ok(false);
-        };
-        let Some(name) = evacuation.evacuated_node().map(|node| node.to_string()) else {
+        let Some(name) = self.evacuation.evacuated_node() else {
             return Ok(false);
         };
         let is_open = rollout.state() == v1::RolloutState::Open;
-        if is_open && is_pending(rollout, &name) {
+        if is_open && is_pending(rollout, name.as_str()) {
             return Ok(false);
         }
 
-        self.undo_evacuation(evacuation, rollout, &name)?;
+        self.undo_evacuation(rollout, name.as_str())?;
         Ok(true)
     }
 
     /// Undoes the evacuation, unless a maintenance is still open or the node's last one was ended
     /// by force.
-    fn undo_evacuation(
-        &self,
-        evacuation: &Evacuation,
-        rollout: &v1::Rollout,
-        name: &str,
-    ) -> Result<(), Stop> {
+    fn undo_evacuation(&self, rollout: &v1::Rollout, name: &str) -> Result<(), Stop> {
         let maintenances = self.client.list_maintenances()?.maintenances;
-        if let Some(maintenance) = maintenances
-            .iter()
-            .find(|maintenance| maintenance.is_held())
-        {
+        if let Some(maintenance) = maintenances.iter().find(|it| it.is_held()) {
             let why = format!("a maintenance is still open: {}", maintenance.sentence);
             return Err(Stop::new(HELD, why));
         }
@@ -337,7 +309,7 @@ impl Runner<'_> {
         }
 
         let obstacle = self
-            .fetch_arrival(name, &evacuation.moved_guests())?
+            .fetch_arrival(name, &self.evacuation.moved_guests())?
             .obstacle;
         if !obstacle.is_empty() && !self.options.allow_warn {
             let why =
@@ -346,7 +318,7 @@ impl Runner<'_> {
         }
 
         self.session.set_activity("it moved the guests back");
-        evacuation.restore(self)?;
+        self.evacuation.restore(self)?;
         self.session.set_activity("");
         print_status(&format!("{name} is restored"));
         Ok(())

@@ -205,7 +205,7 @@ impl Runner<'_> {
                 format!("--verify would go down with {node}; run this elsewhere, or without it");
             return Err(Stop::new(exit::USAGE, why));
         }
-        if self.evacuation.is_none() {
+        if self.options.no_evacuate {
             confirm_guests_staying_off(planned)?;
         }
 
@@ -224,7 +224,7 @@ impl Runner<'_> {
 
     /// Asks the node to reboot, and returns an exit code.
     fn run_reboot(&self, node: &NodeName, is_own_host: bool) -> u8 {
-        if is_own_host && self.evacuation.is_some() {
+        if is_own_host && !self.options.no_evacuate {
             print_status(&format!(
                 "this goes down with {node}; run it again afterwards, to bring the guests back"
             ));
