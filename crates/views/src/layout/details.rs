@@ -99,7 +99,7 @@ impl<'a> Details<'a> {
     pub fn of_switch(status: &'a ClusterStatus, id: &str) -> Option<Self> {
         let switch = status.overview().switch(id)?;
 
-        let heads = &["Node", "Port", "State", "Switch port", "Speed", "Carries"];
+        let heads = ["Node", "Port", "State", "Switch port", "Speed", "Carries"];
         let mut list = Table::new("Ports", heads);
         let mut faulty_ports = Vec::new();
         for node in &status.overview().nodes {
@@ -112,7 +112,7 @@ impl<'a> Details<'a> {
                     faulty_ports.push((node.name.as_str(), card.name.as_str()));
                     faulty_ports.push((node.name.as_str(), port.uplink()));
                 }
-                list.push(vec![
+                list.push([
                     node_name_item(node),
                     Item::plain(&card.name),
                     port_state(port, card),
@@ -203,7 +203,7 @@ fn guest_list(node: &NodeOverview) -> Table {
     let mut guests = Vec::from_iter(&node.guests);
     guests.sort_by_key(|guest| (Reverse(guest.harm.is_some()), guest.is_stopped));
 
-    let mut list = Table::new("Guests", &["Guest", "State", "HA", "Uses"]);
+    let mut list = Table::new("Guests", ["Guest", "State", "HA", "Uses"]);
     for guest in guests {
         let mut uses = Vec::new();
         for need in &node.needs {
@@ -212,7 +212,7 @@ fn guest_list(node: &NodeOverview) -> Table {
             }
         }
 
-        list.push(vec![
+        list.push([
             Item::plain(guest.to_string()).linked_to_guest(guest.id),
             Item::guest_state(guest),
             Item::plain(match guest.is_managed {
@@ -227,7 +227,7 @@ fn guest_list(node: &NodeOverview) -> Table {
 }
 
 fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> Table {
-    let heads = &[
+    let heads = [
         "Port",
         "State",
         "Switch",
@@ -243,7 +243,7 @@ fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> Table {
             switch = switch.linked_to_part(Part::Switch(id.clone()));
         }
 
-        list.push(vec![
+        list.push([
             Item::plain(&card.name),
             port_state(port, card),
             switch,
@@ -309,10 +309,10 @@ fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> Table {
 
     let mut list = Table::new(
         "Networks and storage",
-        &["Name", "State", "MTU", "Ports", "Why"],
+        ["Name", "State", "MTU", "Ports", "Why"],
     );
     for need in needs {
-        list.push(vec![
+        list.push([
             Item::plain(&need.name),
             Item::state(Symbol::of_state(need.state())),
             Item::plain(number_or_empty(need.mtu_bytes)),

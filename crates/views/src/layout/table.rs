@@ -21,16 +21,16 @@ pub struct Row {
 }
 
 impl Table {
-    pub fn new(title: &str, heads: &[&str]) -> Self {
+    pub fn new(title: impl Into<String>, heads: impl IntoIterator<Item: ToString>) -> Self {
         Self {
-            title: title.to_owned(),
-            heads: heads.iter().map(|head| (*head).to_owned()).collect(),
+            title: title.into(),
+            heads: heads.into_iter().map(|head| head.to_string()).collect(),
             ..Self::default()
         }
     }
 
     /// Adds a row whose cells have one line each.
-    pub fn push(&mut self, cells: Vec<Item>) {
+    pub fn push(&mut self, cells: impl IntoIterator<Item = Item>) {
         let cells = cells.into_iter().map(|item| vec![item]).collect();
         self.rows.push(Row { node: None, cells });
     }

@@ -7,7 +7,7 @@ use facts::text::counted;
 use proto::v1::{ErrorCounter, GetNetworkResponse};
 
 use crate::layout::item::Item;
-use crate::layout::table::{Row, Table};
+use crate::layout::table::Table;
 
 /// The maximum number of ports in an answer about several nodes.
 const MAX_ROWS: usize = 8;
@@ -32,26 +32,17 @@ pub fn error_counters(response: &GetNetworkResponse) -> Option<Table> {
     let counters = ports.iter().flat_map(|(_, errors)| *errors);
     let names = BTreeSet::from_iter(counters.map(|counter| counter.name.as_str()));
 
-    let mut rows = Vec::new();
+    let mut table = Table::new("Port errors since boot", ["Port"].iter().chain(&names));
     for (port, errors) in &ports {
-        let mut cells = vec![vec![Item::plain(port)]];
+        let mut cells = vec![Item::plain(port)];
         for name in &names {
             let counter = errors.iter().find(|counter| counter.name == *name);
             let count = counter.map_or_else(String::new, |counter| counter.count.to_string());
-            cells.push(vec![Item::plain(count)]);
+            cells.push(Item::plain(count));
         }
-        rows.push(Row { node: None, cells });
+        table.push(cells);
     }
-
-    let mut heads = vec!["Port".to_owned()];
-    heads.extend(names.into_iter().map(str::to_owned));
-    Some(Table {
-        title: "Port errors since boot".to_owned(),
-        state: None,
-        heads,
-        rows,
-        notes,
-    })
+    Some(Table { notes, ..table })
 }
 
 /// Returns each port once, although it can carry several networks.

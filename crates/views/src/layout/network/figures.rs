@@ -22,18 +22,12 @@ pub fn echo_test_tables(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Ta
         return Vec::new();
     }
 
-    let mut overview = Table {
-        title: "Echo tests".to_owned(),
-        state: None,
-        heads: ["Network", "Worst loss", "Round trip", "Largest packet"]
-            .map(str::to_owned)
-            .into(),
-        rows: networks.iter().map(summary_row).collect(),
-        notes: Vec::new(),
-    };
+    let heads = ["Network", "Worst loss", "Round trip", "Largest packet"];
+    let mut overview = Table::new("Echo tests", heads);
 
     let mut tables = Vec::new();
     for network in networks {
+        overview.push(summary_row(network));
         if shows_all {
             tables.push(matrix(network));
         } else if network.paths.iter().any(is_faulty) {
@@ -76,7 +70,7 @@ fn network_title(network: &MeasuredNetwork) -> String {
 }
 
 /// Sums up a network's echo tests: the worst loss, and the ranges of round trip and largest packet.
-fn summary_row(network: &MeasuredNetwork) -> Row {
+fn summary_row(network: &MeasuredNetwork) -> [Item; 4] {
     let paths = &network.paths;
     let loss = paths.iter().filter_map(loss_permille).max();
     let latencies = paths.iter().filter_map(|path| path.latency_us);
@@ -93,16 +87,12 @@ fn summary_row(network: &MeasuredNetwork) -> Row {
 
     let latency = format_range(latencies, format_us_as_ms).map(|range| format!("{range} ms"));
     let size = format_range(sizes, |bytes| bytes.to_string()).map(|range| format!("{range} B"));
-    let cells = [
+    [
         Item::plain(network_title(network)),
         Item::marked(or_dash(loss.map(permille_as_percent)), loss_symbol),
         Item::plain(or_dash(latency)),
         Item::marked(or_dash(size), size_symbol),
-    ];
-    Row {
-        node: None,
-        cells: cells.map(|line| vec![line]).into(),
-    }
+    ]
 }
 
 /// Lays out a network with a row for each node that sends, and a cell for each destination.
@@ -205,51 +195,32 @@ fn path_cell(path: &EchoPath) -> Item {
 
 /// Names the addresses that give no answer. The senders are named if another one gets an answer.
 fn silence_notes(network: &MeasuredNetwork) -> Vec<Item> {
-    let mut silences = find_silences(network);
+    let mut destinations = group_by_key(&network.paths, |path| path.destination.clone());
     // Shorter texts come first, so that 10.0.0.9 stands before 10.0.0.10.
-    silences.sort_by_key(|silence| (silence.address.len(), silence.address.clone()));
+    destinations.sort_by_key(|(address, _)| (address.len(), address.clone()));
 
-    let groups = group_by_key(silences, |silence| {
-        (silence.senders.clone(), silence.explanation)
-    });
-
-    let mut notes = Vec::new();
-    for ((senders, (words, symbol)), group) in groups {
-        let addresses = listed(group.iter().map(|silence| &silence.address));
-        let text = format!("no answer from {addresses}{senders}{words}");
-        notes.push(Item::marked(text, symbol));
-    }
-    notes.sort_by_key(|note| std::cmp::Reverse(note.symbol));
-    notes
-}
-
-/// An address that gives no answer to some nodes, for one reason.
-struct Silence {
-    address: String,
-    /// The end of a clause, such as ` to pve-01`. Empty if the silence is the same for all senders.
-    senders: String,
-    /// The result of [`explain_silence`].
-    explanation: (&'static str, Option<Symbol>),
-}
-
-fn find_silences(network: &MeasuredNetwork) -> Vec<Silence> {
+    // Each silent address, with the end of its note.
     let mut silences = Vec::new();
-    for (address, paths) in group_by_key(&network.paths, |path| path.destination.clone()) {
+    for (address, paths) in &destinations {
         let unanswered = paths.iter().copied().filter(|path| is_unanswered(path));
-        for (explanation, group) in group_by_key(unanswered, |path| explain_silence(path)) {
+        for ((words, symbol), group) in group_by_key(unanswered, |path| explain_silence(path)) {
             let senders = if group.len() == paths.len() {
                 String::new()
             } else {
                 format!(" to {}", listed(group.iter().map(|path| &path.node)))
             };
-            silences.push(Silence {
-                address: address.clone(),
-                senders,
-                explanation,
-            });
+            silences.push((address, Item::marked(senders + words, symbol)));
         }
     }
-    silences
+
+    let mut notes = Vec::new();
+    for (ending, group) in group_by_key(silences, |(_, ending)| ending.clone()) {
+        let addresses = listed(group.iter().map(|(address, _)| address));
+        let text = format!("no answer from {addresses}{}", ending.text);
+        notes.push(Item::marked(text, ending.symbol));
+    }
+    notes.sort_by_key(|note| std::cmp::Reverse(note.symbol));
+    notes
 }
 
 /// Returns what a missing answer means, as the end of a sentence.

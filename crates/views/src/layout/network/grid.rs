@@ -24,45 +24,29 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         Vec::from_iter(vlans.iter().map(|vlan| state_on_node(vlan, *index)))
     });
 
-    let mut heads = Vec::from(["Bridge", "VLAN", "Guests"].map(str::to_owned));
-    // The nodes of a column have the same states, so the first one stands for all.
-    let mut first_nodes: Vec<usize> = Vec::new();
+    let mut table = Table::new("Where a guest can run", ["Bridge", "VLAN", "Guests"]);
     for (_, nodes) in &columns {
-        heads.push(listed(nodes.iter().map(|(_, node)| &node.node)));
-        if let Some((index, _)) = nodes.first() {
-            first_nodes.push(*index);
-        }
+        let names = listed(nodes.iter().map(|(_, node)| &node.node));
+        table.heads.push(names);
     }
 
-    let mut rows = Vec::new();
-    if vlans.len() <= MAX_SEPARATE_ROWS {
-        for vlan in vlans {
-            let states = states_on_nodes(vlan, &first_nodes);
-            rows.push(vlan_row(&vlan.bridge, &[vlan], &states));
-        }
-    } else {
-        let groups = group_by_key(vlans, |vlan| {
-            (vlan.bridge.clone(), states_on_nodes(vlan, &first_nodes))
-        });
-        for ((bridge, states), group) in groups {
-            rows.push(vlan_row(&bridge, &group, &states));
-        }
+    let rows = group_by_key(vlans.iter().enumerate(), |&(index, vlan)| {
+        let own_row = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(index);
+        let states = columns.iter().filter_map(|(states, _)| states.get(index));
+        (own_row, &vlan.bridge, Vec::from_iter(states.copied()))
+    });
+    for ((_, bridge, states), group) in rows {
+        table.rows.push(vlan_row(bridge, &group, &states));
     }
-
-    Some(Table {
-        title: "Where a guest can run".to_owned(),
-        state: None,
-        heads,
-        rows,
-        notes: vlan_notes(response),
-    })
+    table.notes = vlan_notes(response);
+    Some(table)
 }
 
 /// Lays out the row of some VLANs of one bridge. `states` has one entry for each column of nodes.
-fn vlan_row(bridge: &str, vlans: &[&GuestVlan], states: &[State]) -> Row {
+fn vlan_row(bridge: &str, vlans: &[(usize, &GuestVlan)], states: &[State]) -> Row {
     let mut ids: Vec<String> = Vec::new();
     let mut guests: u64 = 0;
-    for vlan in vlans {
+    for (_, vlan) in vlans {
         ids.push(vlan_label(vlan));
         for node in &vlan.nodes {
             guests += u64::from(node.guests);
@@ -79,13 +63,6 @@ fn vlan_row(bridge: &str, vlans: &[&GuestVlan], states: &[State]) -> Row {
         cells.push(vec![state_cell(*state)]);
     }
     Row { node: None, cells }
-}
-
-fn states_on_nodes(vlan: &GuestVlan, node_indices: &[usize]) -> Vec<State> {
-    node_indices
-        .iter()
-        .map(|index| state_on_node(vlan, *index))
-        .collect()
 }
 
 fn state_on_node(vlan: &GuestVlan, node_index: usize) -> State {

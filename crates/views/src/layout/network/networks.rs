@@ -223,27 +223,16 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
         return None;
     }
 
-    let mut rows = Vec::new();
+    let mut table = Table::new("Other ports", ["Port", "MTU", "Speed", "Switch"]);
     for port in &node.unused_ports {
-        let texts = [
-            words::port_line(port).text,
-            number_or_empty(port.mtu_bytes),
-            words::format_speed(port),
-            words::far_end_with_port(port),
-        ];
-        rows.push(Row {
-            node: None,
-            cells: texts.map(|text| vec![Item::plain(text)]).into(),
-        });
+        table.push([
+            Item::plain(words::port_line(port).text),
+            Item::plain(number_or_empty(port.mtu_bytes)),
+            Item::plain(words::format_speed(port)),
+            Item::plain(words::far_end_with_port(port)),
+        ]);
     }
-
-    Some(Table {
-        title: "Other ports".to_owned(),
-        state: None,
-        heads: ["Port", "MTU", "Speed", "Switch"].map(str::to_owned).into(),
-        rows,
-        notes: Vec::new(),
-    })
+    Some(table)
 }
 
 /// Lays out the rows of a network. With `states`, they get a column.
@@ -275,18 +264,12 @@ fn network_table(network: &Network, is_one_node: bool, states: Option<&States<'_
         rows.push(row_of_nodes(&group, cells, is_one_node));
     }
 
-    let mut heads = vec!["Nodes".to_owned()];
-    if states.is_some() {
-        heads.push("State".to_owned());
-    }
-    heads.extend(COLUMNS.map(|column| column.head.to_owned()));
-
+    let mut heads = vec!["Nodes"];
+    heads.extend(states.map(|_| "State"));
+    heads.extend(COLUMNS.map(|column| column.head));
     Table {
-        title: network_title(network),
-        state: None,
-        heads,
         rows,
-        notes: Vec::new(),
+        ..Table::new(network_title(network), heads)
     }
 }
 
