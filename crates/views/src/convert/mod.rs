@@ -19,7 +19,6 @@ pub use forecast::risks;
 pub use network::add_missed_frames;
 pub use overview::{overview, pending_reset};
 pub use rollout::{RolloutExt, RolloutNodeExt};
-pub use state::state_if_present;
 pub use status::{cluster_health, node_health};
 pub use text::{HasText, guests, people};
 pub use verdict::{ReasonExt, VerdictExt};

@@ -22,15 +22,3 @@ impl FromModel<Option<State>> for v1::State {
         state.map_or(Self::Absent, Self::from_model)
     }
 }
-
-/// Converts to the model's state. Returns `None` if the cluster has no such element.
-pub fn state_if_present(state: v1::State) -> Option<State> {
-    match state {
-        v1::State::Working => Some(State::Working),
-        v1::State::Assumed => Some(State::Assumed),
-        v1::State::Degraded => Some(State::Degraded),
-        v1::State::Broken => Some(State::Broken),
-        v1::State::Unspecified => Some(State::Unknown),
-        v1::State::Absent => None,
-    }
-}

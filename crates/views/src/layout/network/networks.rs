@@ -2,11 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::convert::IntoMessage as _;
-use crate::convert::state_if_present;
 use facts::name::list::listed;
 use facts::text::counted;
-use health::state::State;
 
 use super::words::{self, Notes, capitalized, group_by_key, number_or_empty};
 use crate::Symbol;
@@ -14,7 +11,7 @@ use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 use proto::v1::purpose::Kind;
 use proto::v1::{
-    self, Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange,
+    self, Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, State, VlanRange,
 };
 
 /// The longest list of switch ports in a shared row. The node's own view always has its port.
@@ -91,27 +88,21 @@ pub fn summary(response: &GetNetworkResponse) -> Item {
 
 /// Counts the states, the worst first: `1 of 5 networks broken, 2 degraded`. Those that work are
 /// named only if nothing is worse.
-fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Item> {
-    let mut counts: BTreeMap<Option<State>, usize> = BTreeMap::new();
-    for state in states {
-        *counts.entry(state_if_present(state)).or_default() += 1;
-    }
+fn tally_states(states: impl Iterator<Item = State>, noun: &str) -> Option<Item> {
+    let mut groups = group_by_key(states, |state| *state);
+    let total = counted(groups.iter().map(|(_, all)| all.len()).sum::<usize>(), noun);
+    groups.sort_by_key(|(state, _)| (*state != State::Absent, Symbol::of_state(*state)));
+    let (worst, all) = groups.pop()?;
 
-    let total = counted(counts.values().sum::<usize>(), noun);
-    let (worst, count) = counts.pop_last()?;
-    let line = words::state_line(worst.into_message());
-    let mut clauses = vec![if counts.is_empty() {
+    let line = words::state_line(worst);
+    let mut clauses = vec![if groups.is_empty() {
         format!("{total} {}", line.text)
     } else {
-        format!("{count} of {total} {}", line.text)
+        format!("{} of {total} {}", all.len(), line.text)
     }];
-
-    for (state, count) in counts.into_iter().rev() {
-        if state != Some(State::Working) || worst == Some(State::Assumed) {
-            clauses.push(format!(
-                "{count} {}",
-                words::state_line(state.into_message()).text
-            ));
+    for (state, all) in groups.into_iter().rev() {
+        if state != State::Working || worst == State::Assumed {
+            clauses.push(format!("{} {}", all.len(), words::state_line(state).text));
         }
     }
 
@@ -185,7 +176,7 @@ fn broken_vlans(response: &GetNetworkResponse, network: &Network, node: &str) ->
         for vlan in &response.guest_vlans {
             let mut cells = vlan.nodes.iter();
             if vlan.bridge == guests.bridge
-                && cells.any(|cell| cell.node == node && cell.state() == v1::State::Broken)
+                && cells.any(|cell| cell.node == node && cell.state() == State::Broken)
             {
                 tags.extend(vlan.tag);
             }

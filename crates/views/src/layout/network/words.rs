@@ -4,39 +4,31 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use crate::Symbol;
-use crate::convert::state_if_present;
 use crate::layout::item::Item;
 use facts::name::list::listed;
-use health::state::State;
-use proto::v1::{self, AttachedBond, NetworkPort};
+use proto::v1::{self, AttachedBond, NetworkPort, State};
 
-pub(super) fn state_line(state: v1::State) -> Item {
-    match state_if_present(state) {
-        Some(state) => Item::marked(state.to_string(), state_symbol(state)),
-        None => Item::plain("absent"),
-    }
-}
-
-pub(super) fn state_symbol(state: State) -> Option<Symbol> {
+pub(super) fn state_line(state: State) -> Item {
     match state {
-        State::Working => Some(Symbol::Good),
-        State::Assumed => None,
-        State::Degraded => Some(Symbol::Doubtful),
-        State::Unknown => Some(Symbol::Unknown),
-        State::Broken => Some(Symbol::Bad),
+        State::Absent => Item::plain("absent"),
+        State::Assumed => Item::plain("assumed"),
+        state => Item::state(Symbol::of_state(state)),
     }
 }
 
 /// Names a port, and its state unless it is in use and working: `eno2 broken`.
 pub(super) fn port_line(port: &NetworkPort) -> Item {
     let name = &port.name;
-    match state_if_present(port.state()) {
-        None => Item::plain(format!("{name} no link")),
-        Some(State::Working | State::Assumed) if port.is_standby => {
+    match port.state() {
+        State::Absent => Item::plain(format!("{name} no link")),
+        State::Working | State::Assumed if port.is_standby => {
             Item::plain(format!("{name} standby"))
         }
-        Some(State::Working) => Item::plain(name),
-        Some(state) => Item::marked(format!("{name} {state}"), state_symbol(state)),
+        State::Working => Item::plain(name),
+        state => {
+            let line = state_line(state);
+            Item::marked(format!("{name} {}", line.text), line.symbol)
+        }
     }
 }
 
@@ -115,7 +107,7 @@ pub(super) struct Notes<'a> {
 
 impl<'a> Notes<'a> {
     /// Records the problems of a node, except those that were already noted.
-    pub(super) fn add(&mut self, node: &'a str, of: v1::State, problems: &'a [String]) {
+    pub(super) fn add(&mut self, node: &'a str, of: State, problems: &'a [String]) {
         for problem in problems {
             if self.said.insert((node, problem)) {
                 self.problems
@@ -132,16 +124,11 @@ impl<'a> Notes<'a> {
     pub(super) fn take_lines(&mut self) -> Vec<Item> {
         let mut lines = Vec::new();
         for (line, group) in group_by_key(take(&mut self.problems), |(_, line)| line.clone()) {
-            let nodes = list_nodes(&group);
+            let nodes = listed(BTreeSet::from_iter(group.iter().map(|(node, _)| *node)));
             lines.push(Item::marked(format!("{nodes}: {}", line.text), line.symbol));
         }
 
         lines.sort_by_key(|line| std::cmp::Reverse(line.symbol));
         lines
     }
-}
-
-/// Lists the nodes that have these notes, each once.
-fn list_nodes<T>(notes: &[(&str, T)]) -> String {
-    listed(BTreeSet::from_iter(notes.iter().map(|(node, _)| *node)))
 }
