@@ -8,7 +8,7 @@ use proto::v1::{
 use crate::convert::HasText;
 use crate::html::parts::{self, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region, Tab};
-use crate::layout::causes;
+use crate::layout::{causes, group_by_key};
 use crate::text;
 
 #[derive(Debug, Template)]
@@ -76,17 +76,7 @@ impl ProblemPage<'_> {
 
     /// The deliveries grouped by receiver, in the order of each receiver's first message.
     fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
-        let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
-        for delivery in &self.problem.deliveries {
-            match receivers
-                .iter_mut()
-                .find(|(name, _)| *name == delivery.receiver)
-            {
-                Some((_, messages)) => messages.push(delivery),
-                None => receivers.push((&delivery.receiver, vec![delivery])),
-            }
-        }
-        receivers
+        group_by_key(&self.problem.deliveries, |&it| it.receiver.as_str())
     }
 
     /// The finding that explains the others.

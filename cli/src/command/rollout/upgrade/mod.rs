@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::text::error_chain;
+use views::layout::group_by_key;
 
 use super::login::Login;
 use crate::command::maintenance::run::print_status;
@@ -71,26 +72,15 @@ pub(super) fn simulate(
 
 /// Says each objection once, with its nodes. Those with the same step share it.
 fn describe(objections: &[(NodeName, Objection)]) -> Vec<String> {
-    let mut blocks: Vec<(&str, Vec<String>)> = Vec::new();
-    for (_, objection) in objections {
-        let same = objections.iter().filter(|(_, other)| other == objection);
-        let line = format!("On {}, {objection}", listed(same.map(|(node, _)| node)));
-        match blocks
-            .iter_mut()
-            .find(|(step, _)| *step == objection.step())
-        {
-            Some((_, lines)) if lines.contains(&line) => {}
-            Some((_, lines)) => lines.push(line),
-            None => blocks.push((objection.step(), vec![line])),
+    let mut lines = Vec::new();
+    for (step, block) in group_by_key(objections, |(_, objection)| objection.step()) {
+        for (objection, same) in group_by_key(block, |&(_, objection)| objection) {
+            let nodes = listed(same.iter().map(|(node, _)| node));
+            lines.push(format!("On {nodes}, {objection}"));
         }
+        lines.push(format!("  do   {step}"));
     }
-
-    let mut all = Vec::new();
-    for (step, lines) in blocks {
-        all.extend(lines);
-        all.push(format!("  do   {step}"));
-    }
-    all
+    lines
 }
 
 /// Upgrades the node, or joins the upgrade that runs there. Returns the files with a package's version

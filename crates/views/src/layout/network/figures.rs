@@ -6,8 +6,9 @@ use facts::name::list::listed;
 use facts::text::counted;
 use proto::v1::{EchoPath, EchoResult, MeasuredNetwork};
 
-use super::words::{capitalized, group_by_key};
+use super::words::capitalized;
 use crate::Symbol;
+use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 

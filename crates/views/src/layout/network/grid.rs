@@ -2,8 +2,9 @@
 
 use facts::name::list::listed;
 
-use super::words::{self, Notes, group_by_key};
+use super::words::{self, Notes};
 use crate::Symbol;
+use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 use proto::v1::{GetNetworkResponse, GuestVlan, State};

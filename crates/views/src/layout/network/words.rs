@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use crate::Symbol;
+use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use facts::name::list::listed;
 use proto::v1::{self, AttachedBond, NetworkPort, State};
@@ -78,22 +79,6 @@ pub(super) fn capitalized(text: &str) -> String {
     let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(letters).collect()
-}
-
-/// Groups items by a key, in the order in which the keys first occur.
-pub(super) fn group_by_key<T, K: PartialEq>(
-    items: impl IntoIterator<Item = T>,
-    key: impl Fn(&T) -> K,
-) -> Vec<(K, Vec<T>)> {
-    let mut groups: Vec<(K, Vec<T>)> = Vec::new();
-    for item in items {
-        let key = key(&item);
-        match groups.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, group)) => group.push(item),
-            None => groups.push((key, vec![item])),
-        }
-    }
-    groups
 }
 
 /// Collects what is wrong on several nodes. Each problem is said once, below the first table that
