@@ -1,12 +1,11 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
-use super::IntoMessage as _;
 use judge::finding::merge;
 use judge::finding::{Finding, Severity};
 use judge::report::doctor::{Diagnosis, Entry, Section};
 use judge::scene::Scene;
 
-use super::FromModel;
+use super::{FromModel, IntoMessage as _, messages};
 use proto::fact::family_to_wire;
 use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
 
@@ -101,11 +100,7 @@ fn entry_message(entry: &Entry) -> v1::DiagnosisEntry {
 
     v1::DiagnosisEntry {
         severity: v1::Severity::from_model(entry.severity()).into(),
-        other_subjects: entry
-            .other_subjects
-            .iter()
-            .map(v1::Subject::from_model)
-            .collect(),
+        other_subjects: messages(&entry.other_subjects),
         effects: effects
             .iter()
             .filter_map(|same| merged_effect_message(section, same))
@@ -123,9 +118,7 @@ fn merged_effect_message(
 ) -> Option<v1::DiagnosisEntry> {
     let others = same.iter().skip(1);
     Some(v1::DiagnosisEntry {
-        other_subjects: others
-            .map(|other| (&other.subject).into_message())
-            .collect(),
+        other_subjects: messages(others.map(|other| &other.subject)),
         ..finding_message(section, &Finding::merged(same)?)
     })
 }

@@ -1,13 +1,12 @@
 //! Forecasts as messages.
 
-use super::IntoMessage as _;
 use facts::name::list::listed;
 use facts::proxmox::guests::GuestKind;
 use health::whatif::{Certainty, Outcome};
 use judge::forecast::{Effect, Forecast, GuestForecast};
 use proto::v1::{self, GuestEffect};
 
-use super::{FromModel, saturating_u32};
+use super::{FromModel, IntoMessage as _, messages, saturating_u32};
 
 impl FromModel<Forecast> for v1::WhatIfResponse {
     fn from_model(forecast: Forecast) -> Self {
@@ -31,11 +30,7 @@ pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
         consequences.extend(outcome.consequences.iter().cloned());
 
         risks.push(v1::Risk {
-            failures: outcome
-                .failures
-                .iter()
-                .map(v1::Failure::from_model)
-                .collect(),
+            failures: messages(&outcome.failures),
             rank: v1::Rank::from_model(outcome.rank).into(),
             worst: v1::Rank::from_model(outcome.worst).into(),
             premise: outcome.premise.clone(),

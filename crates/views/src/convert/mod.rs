@@ -39,6 +39,10 @@ impl<T, M: FromModel<T>> IntoMessage<M> for T {
     }
 }
 
+fn messages<T, M: FromModel<T>>(values: impl IntoIterator<Item = T>) -> Vec<M> {
+    values.into_iter().map(M::from_model).collect()
+}
+
 fn saturating_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

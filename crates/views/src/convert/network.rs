@@ -1,11 +1,9 @@
 //! Converts the model's views of the network to messages.
 
-use super::IntoMessage;
-use super::{FromModel, saturating_u32};
+use super::{FromModel, IntoMessage, messages, saturating_u32};
 use facts::name::NodeName;
 use facts::network::active_tests::{Delivery, Echo};
 use facts::report::Facts as _;
-use health::element::Element;
 use judge::report::network::{
     Attachment, GuestVlan, MeasuredNetwork, Network, Overview, OverviewNode, Port, Route, Trace,
 };
@@ -23,11 +21,7 @@ impl FromModel<&Overview> for v1::GetNetworkResponse {
                 .map(guest_vlan_message)
                 .collect(),
             guest_vlans_omitted: saturating_u32(overview.guest_vlans_omitted),
-            measured: overview
-                .measured
-                .iter()
-                .map(FromModel::from_model)
-                .collect(),
+            measured: messages(&overview.measured),
         }
     }
 }
@@ -38,11 +32,7 @@ impl FromModel<&MeasuredNetwork> for v1::MeasuredNetwork {
         Self {
             name: network.name(),
             subnet: network.subnet.map(|subnet| subnet.to_string()),
-            purposes: network
-                .purposes
-                .iter()
-                .map(v1::Purpose::from_model)
-                .collect(),
+            purposes: messages(&network.purposes),
             paths: echoes
                 .map(|(node, echo)| echo_path_message(node, echo))
                 .collect(),
@@ -64,7 +54,10 @@ pub fn add_missed_frames(response: &mut v1::GetNetworkResponse, scene: &Scene<'_
     for node in scene.nodes() {
         let traffic = node.host().into_iter().flat_map(|host| &host.traffic);
         for counters in traffic.filter(|counters| counters.rx_missed > 0) {
-            for port in ports_of_node(response, node.name()) {
+            let networks = response.networks.iter_mut();
+            let attachments = networks.flat_map(|network| &mut network.attachments);
+            let own = attachments.filter(|attachment| attachment.node == node.name().as_str());
+            for port in own.flat_map(|attachment| &mut attachment.ports) {
                 if port.name == counters.name.as_str() {
                     port.errors.push(v1::ErrorCounter {
                         name: "rx_missed".to_owned(),
@@ -74,21 +67,6 @@ pub fn add_missed_frames(response: &mut v1::GetNetworkResponse, scene: &Scene<'_
             }
         }
     }
-}
-
-fn ports_of_node<'a>(
-    response: &'a mut v1::GetNetworkResponse,
-    node: &NodeName,
-) -> Vec<&'a mut v1::NetworkPort> {
-    let mut ports = Vec::new();
-    for network in &mut response.networks {
-        for attachment in &mut network.attachments {
-            if attachment.node == node.as_str() {
-                ports.extend(&mut attachment.ports);
-            }
-        }
-    }
-    ports
 }
 
 fn echo_path_message(node: &NodeName, echo: &Echo) -> v1::EchoPath {
@@ -127,11 +105,7 @@ fn network_message(network: &Network) -> v1::Network {
     let attachments = network.attachments.iter();
     v1::Network {
         name: network.name(),
-        purposes: network
-            .purposes
-            .iter()
-            .map(v1::Purpose::from_model)
-            .collect(),
+        purposes: messages(&network.purposes),
         state: state_to_proto(network.state),
         attachments: attachments
             .map(|(node, attached)| attachment_message(node, attached))
@@ -170,23 +144,19 @@ fn path_message(route: &Route) -> v1::NetworkPath {
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),
-        purposes: route.purposes.iter().map(v1::Purpose::from_model).collect(),
+        purposes: messages(&route.purposes),
         state: state_to_proto(route.state),
         source,
-        via: subject_messages(&route.via),
+        via: messages(&route.via),
         destination,
         servers: route.servers.iter().map(ToString::to_string).collect(),
         mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
         narrowest: narrowest.map(|(element, _)| v1::Subject::from_model(element)),
-        redundant: subject_messages(&route.redundant),
-        single_points: subject_messages(&route.single_points),
-        unknown_switches: subject_messages(&route.unknown_switches),
+        redundant: messages(&route.redundant),
+        single_points: messages(&route.single_points),
+        unknown_switches: messages(&route.unknown_switches),
         problems: route.problems.clone(),
     }
-}
-
-fn subject_messages(elements: &[Element]) -> Vec<v1::Subject> {
-    elements.iter().map(v1::Subject::from_model).collect()
 }
 
 fn attachment_message(node: &NodeName, attached: &Attachment) -> v1::Attachment {

@@ -1,13 +1,12 @@
 //! Conversions of verdicts and outcomes to messages.
 
-use super::IntoMessage as _;
 use health::element::Element;
 use judge::check::{
     Action, Answer, OutcomeStatus, Promise, PromiseLine, Reason, ReasonEvidence, ReasonKind,
     Request, RequestOutcome, Verdict, Visibility,
 };
 
-use super::FromModel;
+use super::{FromModel, IntoMessage as _, messages};
 use proto::v1;
 
 impl FromModel<Verdict> for v1::Verdict {
@@ -19,18 +18,10 @@ impl FromModel<Verdict> for v1::Verdict {
             sentence: verdict.sentence(),
             headline: verdict.headline,
             summary: verdict.summary,
-            reasons: verdict
-                .reasons
-                .into_iter()
-                .map(FromModel::from_model)
-                .collect(),
+            reasons: messages(verdict.reasons),
             valid_ms: verdict.valid_ms,
             id: verdict.id,
-            promises: verdict
-                .promises
-                .into_iter()
-                .map(FromModel::from_model)
-                .collect(),
+            promises: messages(verdict.promises),
             not_checked: verdict.not_checked,
         }
     }
@@ -83,11 +74,7 @@ impl FromModel<RequestOutcome> for v1::Outcome {
         Self {
             status: status.into(),
             summary: outcome.summary,
-            reasons: outcome
-                .reasons
-                .into_iter()
-                .map(FromModel::from_model)
-                .collect(),
+            reasons: messages(outcome.reasons),
         }
     }
 }
