@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anstyle::Style;
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
 use views::block::{self, HasBlock, Row};
-use views::convert::DiagnosisExt;
+use views::convert::{diagnosis_sections, diagnosis_sentence};
 use views::layout::network;
 use views::layout::node_table::NodeTable;
 use views::layout::table::Table;
@@ -156,13 +156,13 @@ fn exit_code_and_style(status: DiagnosisStatus) -> (u8, Style) {
 
 fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> String {
     let (_, style) = exit_code_and_style(diagnosis.status());
-    let mut text = indented_line(&diagnosis.sentence(), 0, style, width);
+    let mut text = indented_line(&diagnosis_sentence(diagnosis), 0, style, width);
     if let Some(overview) = &diagnosis.overview {
         text.push('\n');
         text += &node_table::render_table(&NodeTable::new(overview), terminal::table_width());
     }
 
-    for (title, entries) in diagnosis.sections() {
+    for (title, entries) in diagnosis_sections(diagnosis) {
         text += &render_heading(title, width);
         text += &render_entries(entries, is_verbose, width);
     }

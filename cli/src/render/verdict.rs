@@ -1,7 +1,6 @@
 //! The text and the exit code of a verdict.
 
 use proto::v1;
-use views::verdict::VerdictLayout;
 
 use crate::exit;
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD};
@@ -31,7 +30,7 @@ pub(crate) fn render(verdict: &v1::Verdict, is_verbose: bool, width: Option<usiz
 
     let prefix = terminal::status_prefix(style);
     let width = width.map(|width| width - prefix.chars().count());
-    let text = verdict.to_text(is_verbose, width);
+    let text = views::verdict::to_text(verdict, is_verbose, width);
     let (first, others) = text.split_once('\n').unwrap_or_default();
     format!("{style}{prefix}{first}{style:#}\n{others}")
 }

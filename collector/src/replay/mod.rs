@@ -15,7 +15,7 @@ use proto::v1;
 use serde::Serialize;
 use serde_json::Value;
 use views::convert::IntoMessage as _;
-use views::verdict::{COLUMNS, VerdictLayout};
+use views::verdict::{COLUMNS, to_text};
 
 use crate::api::judged_verdict::basis;
 use crate::api::problems::problems;
@@ -356,7 +356,7 @@ impl<'a> Replay<'a> {
     fn tell_verdict(&mut self, verdict: Option<judge::check::Verdict>) {
         if let Some(verdict) = verdict {
             let verdict: Box<v1::Verdict> = Box::new(verdict.into_message());
-            let text = verdict.to_text(false, Some(COLUMNS));
+            let text = to_text(&verdict, false, Some(COLUMNS));
             self.tell(Outcome::Verdict { text, verdict });
         }
     }

@@ -12,123 +12,113 @@ use crate::text::{evidence_lines, wrap};
 const MAX_ROWS: usize = 12;
 pub const COLUMNS: usize = 80;
 
-pub trait VerdictLayout {
-    /// Returns the words after the answer: `do not reboot pve-03: VM 101 would lose storage`.
-    fn title(&self) -> String;
-
-    /// Returns the parts of the answer, the most important first. Each is shown whole or not at all.
-    fn parts(&self) -> Vec<Vec<Row>>;
-
-    /// Returns the effects that the blocks cover, the evidence, the checks that passed, and the notes.
-    fn background(&self) -> Vec<Row>;
-
-    /// Lays it out for a terminal.
-    fn to_text(&self, is_verbose: bool, width: Option<usize>) -> String;
+/// Returns the words after the answer: `do not reboot pve-03: VM 101 would lose storage`.
+pub fn title(verdict: &Verdict) -> String {
+    match blocks(verdict).next() {
+        Some(first) => format!("{}: {}", verdict.headline, first.headline),
+        None => verdict.headline.clone(),
+    }
 }
 
-impl VerdictLayout for Verdict {
-    fn title(&self) -> String {
-        match blocks(self).next() {
-            Some(first) => format!("{}: {}", self.headline, first.headline),
-            None => self.headline.clone(),
+/// Returns the parts of the answer, the most important first. Each is shown whole or not at all.
+pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
+    let mut parts = Vec::new();
+    for reason in blocks(verdict) {
+        let harm = (!parts.is_empty()).then(|| Row::new("also", [reason.headline.clone()]));
+        let mut rows = Vec::from_iter(harm.into_iter().chain(reason.rows()));
+        // With a second block, the answer would stay what it is.
+        if let (true, Some(number), 1) =
+            (reason.can_accept, reason.problem, blocks(verdict).count())
+        {
+            let accept = shell!("quorate mute {} --accept --for 30d", number);
+            rows.push(Row::new("or", [format!("Live with it: `{accept}`")]));
+        }
+        parts.push(rows);
+    }
+    if verdict.answer() == Answer::Go {
+        parts.push(promises(verdict));
+    }
+
+    for note in notes(verdict, Visibility::Shown) {
+        parts.push(vec![Row::new("note", [note_line(note)])]);
+    }
+    if verdict.answer() == Answer::Go {
+        parts.extend(not_checked(verdict).map(|row| vec![row]));
+    }
+    parts
+}
+
+/// Returns the effects that the blocks cover, the evidence, the checks that passed, and the notes.
+pub fn background(verdict: &Verdict) -> Vec<Row> {
+    let reasons = verdict.reasons.iter();
+    let objections = reasons.filter(|it| it.answer() != Answer::Go);
+    let mut effects = Vec::new();
+    for reason in objections.filter(|it| it.visibility() == Visibility::Covered) {
+        if !effects.contains(&reason.headline) {
+            effects.push(reason.headline.clone());
         }
     }
 
-    fn parts(&self) -> Vec<Vec<Row>> {
-        let mut parts = Vec::new();
-        for reason in blocks(self) {
-            let harm = (!parts.is_empty()).then(|| Row::new("also", [reason.headline.clone()]));
-            let mut rows = Vec::from_iter(harm.into_iter().chain(reason.rows()));
-            // With a second block, the answer would stay what it is.
-            if let (true, Some(number), 1) =
-                (reason.can_accept, reason.problem, blocks(self).count())
-            {
-                let accept = shell!("quorate mute {} --accept --for 30d", number);
-                rows.push(Row::new("or", [format!("Live with it: `{accept}`")]));
-            }
-            parts.push(rows);
-        }
-        if self.answer() == Answer::Go {
-            parts.push(promises(self));
-        }
-
-        for note in notes(self, Visibility::Shown) {
-            parts.push(vec![Row::new("note", [note_line(note)])]);
-        }
-        if self.answer() == Answer::Go {
-            parts.extend(not_checked(self).map(|row| vec![row]));
-        }
-        parts
+    let mut rows = vec![Row::new("and", effects)];
+    if verdict.answer() != Answer::Go {
+        rows.extend(promises(verdict).into_iter().chain(not_checked(verdict)));
+    }
+    for note in notes(verdict, Visibility::Detail) {
+        rows.push(Row::new("note", [note_line(note), note.step.clone()]));
     }
 
-    fn background(&self) -> Vec<Row> {
-        let objections = self.reasons.iter().filter(|it| it.answer() != Answer::Go);
-        let mut effects = Vec::new();
-        for reason in objections.filter(|it| it.visibility() == Visibility::Covered) {
-            if !effects.contains(&reason.headline) {
-                effects.push(reason.headline.clone());
-            }
-        }
+    let evidence = Vec::from_iter(verdict.reasons.iter().flat_map(|it| it.evidence.clone()));
+    rows.push(Row::new("seen", evidence_lines(&evidence)));
+    rows.retain(|row| !row.lines.is_empty());
+    rows
+}
 
-        let mut rows = vec![Row::new("and", effects)];
-        if self.answer() != Answer::Go {
-            rows.extend(promises(self).into_iter().chain(not_checked(self)));
-        }
-        for note in notes(self, Visibility::Detail) {
-            rows.push(Row::new("note", [note_line(note), note.step.clone()]));
-        }
+/// Lays it out for a terminal.
+pub fn to_text(verdict: &Verdict, is_verbose: bool, width: Option<usize>) -> String {
+    let first = escape_unprintable(&format!("{} - {}", verdict.answer().word(), title(verdict)));
+    let parts = parts(verdict);
 
-        let evidence = Vec::from_iter(self.reasons.iter().flat_map(|it| it.evidence.clone()));
-        rows.push(Row::new("seen", evidence_lines(&evidence)));
-        rows.retain(|row| !row.lines.is_empty());
-        rows
+    // The last row is kept for what is left out. That is milder than all above it.
+    let mut used = wrap(&first, 2, Some(COLUMNS)).lines().count();
+    let fitting = parts.iter().take_while(|rows| {
+        used += block::to_text(rows, 2, Some(COLUMNS)).lines().count();
+        is_verbose || used < MAX_ROWS
+    });
+    let shown = fitting.count().max(1).min(parts.len());
+    let (mut rows, mut last) = (
+        Vec::from_iter(parts.iter().take(shown).flatten().cloned()),
+        Vec::new(),
+    );
+
+    match (
+        blocks(verdict).count().saturating_sub(shown),
+        parts.len() - shown,
+    ) {
+        (_, 0) => {}
+        (0, notes) => last.push(format!("{}: -v", counted(notes, "more note"))),
+        (reasons, _) => last.push(format!("{}: -v", counted(reasons, "more reason"))),
     }
-
-    fn to_text(&self, is_verbose: bool, width: Option<usize>) -> String {
-        let first = escape_unprintable(&format!("{} - {}", self.answer().word(), self.title()));
-        let parts = self.parts();
-
-        // The last row is kept for what is left out. That is milder than all above it.
-        let mut used = wrap(&first, 2, Some(COLUMNS)).lines().count();
-        let fitting = parts.iter().take_while(|rows| {
-            used += block::to_text(rows, 2, Some(COLUMNS)).lines().count();
-            is_verbose || used < MAX_ROWS
-        });
-        let shown = fitting.count().max(1).min(parts.len());
-        let (mut rows, mut last) = (
-            Vec::from_iter(parts.iter().take(shown).flatten().cloned()),
-            Vec::new(),
+    if verdict.answer() == Answer::Go && verdict.valid_ms > 0 {
+        last.push(format!(
+            "this answer is valid for {} s",
+            verdict.valid_ms / 1_000
+        ));
+    }
+    if is_verbose {
+        rows.extend(background(verdict));
+        last.extend(
+            verdict
+                .id
+                .iter()
+                .map(|id| format!("to report it: `{}`", shell!("quorate export {}", id))),
         );
-
-        match (
-            blocks(self).count().saturating_sub(shown),
-            parts.len() - shown,
-        ) {
-            (_, 0) => {}
-            (0, notes) => last.push(format!("{}: -v", counted(notes, "more note"))),
-            (reasons, _) => last.push(format!("{}: -v", counted(reasons, "more reason"))),
-        }
-        if self.answer() == Answer::Go && self.valid_ms > 0 {
-            last.push(format!(
-                "this answer is valid for {} s",
-                self.valid_ms / 1_000
-            ));
-        }
-        if is_verbose {
-            rows.extend(self.background());
-            last.extend(
-                self.id
-                    .iter()
-                    .map(|id| format!("to report it: `{}`", shell!("quorate export {}", id))),
-            );
-        }
-
-        let mut text = wrap(&first, 2, width) + &block::to_text(&rows, 2, width);
-        if !last.is_empty() {
-            text += &wrap(&format!("  {}", last.join("; ")), 4, width);
-        }
-        text
     }
+
+    let mut text = wrap(&first, 2, width) + &block::to_text(&rows, 2, width);
+    if !last.is_empty() {
+        text += &wrap(&format!("  {}", last.join("; ")), 4, width);
+    }
+    text
 }
 
 /// Returns one reason for each independent cause. One with an unknown visibility counts.

@@ -3,8 +3,7 @@
 use facts::name::identity::short_name;
 use proto::v1::{self, RolloutNodeState, RolloutState};
 use views::block::{self, HasBlock};
-use views::convert::RolloutExt;
-use views::convert::RolloutNodeExt;
+use views::layout::rollout::{later_obstacles, remark};
 
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN, styled};
 use crate::render::verdict;
@@ -42,7 +41,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
 /// Formats the reasons that will block the nodes after the next one, with their remedies.
 fn render_later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
     let mut text = String::new();
-    let obstacles = rollout.later_obstacles();
+    let obstacles = later_obstacles(rollout);
     if !obstacles.is_empty() {
         text += "\nIn the way of later nodes:\n";
     }
@@ -78,7 +77,7 @@ fn render_node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
         let (name, state) = (&node.name, node.state().word());
         let row = format!(
             "  {name:name_width$}  {state:state_width$}  {}",
-            node.remark()
+            remark(node)
         );
         text += &styled(style, &row, 6, width);
         for difference in &node.differences {

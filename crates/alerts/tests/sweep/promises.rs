@@ -8,7 +8,7 @@ use judge::testing::name;
 use site::readable::PrintedVerdict;
 use site::{Node, Simulator};
 use views::convert::IntoMessage;
-use views::verdict::{COLUMNS, VerdictLayout};
+use views::verdict::{COLUMNS, to_text};
 
 use crate::lab::Lab;
 
@@ -80,7 +80,7 @@ impl Work {
         let message: proto::v1::Verdict = verdict.clone().into_message();
         Trial {
             verdict,
-            text: message.to_text(false, Some(COLUMNS)),
+            text: to_text(&message, false, Some(COLUMNS)),
             untrue: Vec::new(),
         }
     }

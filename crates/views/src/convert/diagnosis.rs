@@ -6,6 +6,7 @@ use judge::report::doctor::{Diagnosis, Entry, Section};
 use judge::scene::Scene;
 
 use super::{FromModel, IntoMessage as _, messages};
+use crate::text::coming_reset;
 use proto::fact::family_to_wire;
 use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
 
@@ -36,31 +37,23 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
     }
 }
 
-pub trait DiagnosisExt {
-    /// The first line: `OK - no problem found, 2 weak points; read 8 of 8 nodes`.
-    fn sentence(&self) -> String;
-
-    /// Returns the title and the entries of each section that has any.
-    fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])>;
+/// The first line: `OK - no problem found, 2 weak points; read 8 of 8 nodes`.
+pub fn diagnosis_sentence(diagnosis: &v1::Diagnosis) -> String {
+    let word = proto::json::word(diagnosis.status()).to_uppercase();
+    match diagnosis.pending_reset.as_ref().map(coming_reset) {
+        Some(reset) => format!("{word} - {reset}; {}", diagnosis.summary),
+        None => format!("{word} - {}", diagnosis.summary),
+    }
 }
 
-impl DiagnosisExt for v1::Diagnosis {
-    fn sentence(&self) -> String {
-        let word = proto::json::word(self.status()).to_uppercase();
-        match self.pending_reset.as_ref().map(crate::text::coming_reset) {
-            Some(reset) => format!("{word} - {reset}; {}", self.summary),
-            None => format!("{word} - {}", self.summary),
-        }
-    }
-
-    fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])> {
-        let chunks = self
-            .entries
-            .chunk_by(|entry, next| entry.section == next.section);
-        chunks
-            .filter_map(|entries| Some((section_title(entries.first()?.section()), entries)))
-            .collect()
-    }
+/// Returns the title and the entries of each section that has any.
+pub fn diagnosis_sections(diagnosis: &v1::Diagnosis) -> Vec<(&'static str, &[v1::DiagnosisEntry])> {
+    let chunks = diagnosis
+        .entries
+        .chunk_by(|entry, next| entry.section == next.section);
+    chunks
+        .filter_map(|entries| Some((section_title(entries.first()?.section()), entries)))
+        .collect()
 }
 
 impl FromModel<Severity> for v1::Severity {

@@ -9,6 +9,7 @@ pub mod matrix;
 pub mod network;
 pub mod node_table;
 pub(crate) mod risks;
+pub mod rollout;
 pub mod summary;
 pub mod table;
 pub mod take_down;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use proto::v1::{Diagnosis, DiagnosisStatus};
 
 use crate::block::HasBlock;
-use crate::convert::DiagnosisExt;
+use crate::convert;
 use crate::html::assets::STYLE;
 use crate::html::links::Links;
 use crate::html::parts::{self, Html, Symbol};

@@ -3,18 +3,16 @@
 use askama::Template;
 use proto::v1::{
     Action, ListMaintenancesResponse, Maintenance, MaintenanceResponse, MaintenanceState, Outcome,
-    OutcomeStatus, Reason, Rollout, RolloutNodeState, RolloutState, Verdict,
+    OutcomeStatus, Reason, Rollout, RolloutNode, RolloutNodeState, RolloutState, Verdict,
 };
 
 use crate::block::HasBlock;
-use crate::convert::RolloutExt;
-use crate::convert::RolloutNodeExt;
 use crate::html::form_target::FormTarget;
 use crate::html::parts::{self, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::layout::rollout::{later_obstacles, remark};
 use crate::layout::take_down::TakeDownTarget;
 use crate::text;
-use crate::verdict::VerdictLayout;
 
 #[derive(Debug, Template)]
 #[template(path = "maintenance.html", blocks = ["answer", "held", "begin", "rollout", "past"])]
@@ -130,6 +128,13 @@ impl MaintenancePage<'_> {
             | RolloutNodeState::Empty => Symbol::Doubtful,
             _ => Symbol::Plain,
         }
+    }
+
+    fn next_node(rollout: &Rollout) -> Option<&RolloutNode> {
+        rollout
+            .nodes
+            .iter()
+            .find(|node| node.name == rollout.next())
     }
 
     fn is_open(rollout: &Rollout) -> bool {

@@ -18,7 +18,6 @@ use crate::layout::details::Details;
 use crate::layout::item::Item;
 use crate::layout::node_table::{self, Clicks};
 use crate::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
-use crate::verdict::VerdictLayout;
 
 /// The limit of past problems on a page. Older ones are counted, with a link to History.
 const MAX_PAST_PROBLEMS: usize = 10;
