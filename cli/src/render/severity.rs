@@ -5,16 +5,13 @@ use std::cmp::Reverse;
 use anstyle::Style;
 pub(crate) use proto::json::word;
 use proto::v1::{Problem, Severity};
+use views::Symbol;
 use views::layout::causes;
 
-use crate::render::terminal::{BAD, DOUBTFUL, PLAIN};
+use crate::render::node_table::symbol_style;
 
 pub(crate) fn style(severity: Severity) -> Style {
-    match severity {
-        Severity::Info => PLAIN,
-        Severity::Warning => DOUBTFUL,
-        Severity::Critical | Severity::Unspecified => BAD,
-    }
+    symbol_style(Some(Symbol::of_severity(severity)))
 }
 
 /// Returns the word before a problem's headline.

@@ -1,11 +1,13 @@
 //! Formats a rollout for the terminal.
 
 use facts::name::identity::short_name;
-use proto::v1::{self, RolloutNodeState, RolloutState};
+use proto::v1::{self, RolloutState};
+use views::Symbol;
 use views::block::{self, HasBlock};
 use views::layout::rollout::{later_obstacles, remark};
 
-use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN, styled};
+use crate::render::node_table::symbol_style;
+use crate::render::terminal::{self, BAD, DOUBTFUL, HEAD, PLAIN, styled};
 use crate::render::verdict;
 
 pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
@@ -67,13 +69,7 @@ fn render_node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
 
     let mut text = String::new();
     for node in nodes {
-        let style = match node.state() {
-            RolloutNodeState::Done => GOOD,
-            RolloutNodeState::InMaintenance
-            | RolloutNodeState::Recovering
-            | RolloutNodeState::Empty => DOUBTFUL,
-            _ => PLAIN,
-        };
+        let style = symbol_style(Some(Symbol::of_rollout_node(node.state())));
         let (name, state) = (&node.name, node.state().word());
         let row = format!(
             "  {name:name_width$}  {state:state_width$}  {}",
@@ -113,7 +109,7 @@ mod tests {
         };
         let node = |name: &str, obstacles: &[v1::Reason]| v1::RolloutNode {
             name: name.to_owned(),
-            state: RolloutNodeState::Waiting.into(),
+            state: v1::RolloutNodeState::Waiting.into(),
             detail: "2 updates".to_owned(),
             obstacles: obstacles.to_vec(),
             ..v1::RolloutNode::default()

@@ -1,6 +1,5 @@
 //! `quorate what-if`: simulates a failure.
 
-pub(crate) mod rank;
 pub(crate) mod risks;
 
 use std::process::ExitCode;
@@ -8,12 +7,13 @@ use std::process::ExitCode;
 use proto::v1::failure::Part;
 use proto::v1::{self, ThingKind};
 
+use views::Symbol;
 use views::block::{self, Row};
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, QueryClient};
 use crate::command::targets;
 use crate::render::answer::OutputArgs;
-use crate::render::{answer, terminal};
+use crate::render::{answer, node_table, terminal};
 
 /// The kinds of targets whose failure can be simulated.
 const KINDS: [ThingKind; 8] = [
@@ -104,7 +104,7 @@ fn render_simulation(simulation: &v1::WhatIfResponse, width: Option<usize>) -> S
 
     let worst = simulation.worst();
     let result = format!("Result: {}", simulation.rank().label_with_worst(worst));
-    text += &terminal::styled(rank::style(worst), &result, 2, width);
+    text += &terminal::styled(rank_style(worst), &result, 2, width);
     text += &block::to_text(&[Row::new("harm", [simulation.harm.clone()])], 2, width);
 
     for line in &simulation.explanation {
@@ -114,4 +114,11 @@ fn render_simulation(simulation: &v1::WhatIfResponse, width: Option<usize>) -> S
         text += &terminal::wrap(&format!("  ? {}", terminal::escape(line)), 4, width);
     }
     text + &terminal::render_list("Not checked", &simulation.not_checked, width)
+}
+
+fn rank_style(rank: v1::Rank) -> anstyle::Style {
+    match rank {
+        v1::Rank::Unspecified => terminal::BAD,
+        known => node_table::symbol_style(Some(Symbol::of_rank(known))),
+    }
 }

@@ -3,9 +3,8 @@
 use facts::text::counted;
 use proto::v1;
 
-use super::Args;
+use super::{Args, rank_style};
 use crate::client::{Client, ClientError, QueryClient};
-use crate::command::what_if::rank;
 use crate::render::terminal;
 
 pub(crate) fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
@@ -40,7 +39,7 @@ fn render_risks(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) 
             head = format!("{} affected: {head}", counted(risk.guests, "guest"));
         }
         text.push('\n');
-        text += &terminal::styled(rank::style(risk.worst()), &head, 2, width);
+        text += &terminal::styled(rank_style(risk.worst()), &head, 2, width);
 
         let premise = format!("  If {}", risk.premise);
         text += &terminal::render_list(&premise, &risk.consequences, width);

@@ -4,7 +4,7 @@ use crate::block::Row;
 use askama::filters::Safe;
 use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Problem, Rank, Reason, Severity, State};
+use proto::v1::{Answer, Problem, Rank, Reason, RolloutNodeState, Severity, State};
 
 use crate::text;
 
@@ -94,7 +94,7 @@ impl Symbol {
         }
     }
 
-    pub(crate) fn of_severity(severity: Severity) -> Self {
+    pub fn of_severity(severity: Severity) -> Self {
         match severity {
             Severity::Info => Self::Plain,
             Severity::Warning => Self::Doubtful,
@@ -103,7 +103,17 @@ impl Symbol {
         }
     }
 
-    pub(crate) fn of_rank(rank: Rank) -> Self {
+    pub fn of_rollout_node(state: RolloutNodeState) -> Self {
+        match state {
+            RolloutNodeState::Done => Self::Good,
+            RolloutNodeState::InMaintenance
+            | RolloutNodeState::Recovering
+            | RolloutNodeState::Empty => Self::Doubtful,
+            _ => Self::Plain,
+        }
+    }
+
+    pub fn of_rank(rank: Rank) -> Self {
         match rank {
             Rank::Nothing => Self::Good,
             Rank::RedundancyLost => Self::Plain,

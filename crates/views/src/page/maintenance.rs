@@ -3,7 +3,7 @@
 use askama::Template;
 use proto::v1::{
     Action, ListMaintenancesResponse, Maintenance, MaintenanceResponse, MaintenanceState, Outcome,
-    OutcomeStatus, Reason, Rollout, RolloutNode, RolloutNodeState, RolloutState, Verdict,
+    OutcomeStatus, Reason, Rollout, RolloutNode, RolloutState, Verdict,
 };
 
 use crate::block::HasBlock;
@@ -118,16 +118,6 @@ impl MaintenancePage<'_> {
     /// Whether the form has this node or switch selected.
     fn is_chosen(&self, target: &TakeDownTarget) -> bool {
         self.wanted.target == Some(target.form_target())
-    }
-
-    fn symbol_of_node(state: RolloutNodeState) -> Symbol {
-        match state {
-            RolloutNodeState::Done => Symbol::Good,
-            RolloutNodeState::InMaintenance
-            | RolloutNodeState::Recovering
-            | RolloutNodeState::Empty => Symbol::Doubtful,
-            _ => Symbol::Plain,
-        }
     }
 
     fn next_node(rollout: &Rollout) -> Option<&RolloutNode> {
