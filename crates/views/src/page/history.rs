@@ -14,7 +14,7 @@ use crate::html::parts::{self, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region, Tab};
 use crate::html::time_axis::{Bar, DAY_MS, TimeAxis};
 use crate::layout::causes;
-use crate::page::trends::{Choice, TrendRange, mark_periods, step_start_ms};
+use crate::page::trends::{TrendRange, mark_periods, step_start_ms};
 use crate::text;
 
 const MAX_CHANGES: usize = 200;
@@ -100,10 +100,6 @@ impl HistoryPage<'_> {
             from_unix_ms: to_unix_ms - self.range.length_ms(),
             to_unix_ms,
         }
-    }
-
-    fn range_choices(&self) -> Vec<Choice> {
-        self.range.choices(&self.context.links.history())
     }
 
     /// Returns the problems that were open in the range, the worst last. Advice is nothing that

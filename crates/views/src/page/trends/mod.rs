@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use askama::Template;
 use facts::name::list::listed;
-use proto::v1::{GetTrendsResponse, SettingChange, TrendMarkKind};
+use proto::v1::{GetTrendsResponse, TrendMarkKind};
 
 use crate::html::parts;
 use crate::html::region::{PageContext, Region};
@@ -33,13 +33,13 @@ const MARKS: [(TrendMarkKind, &str); 3] = [
 pub struct TrendRange {
     hours: i64,
     /// Its value in a URL.
-    word: &'static str,
+    pub(crate) word: &'static str,
     pub(crate) label: &'static str,
 }
 
 impl TrendRange {
     const DAY: Self = Self::new(24, "24h", "24 hours");
-    const ALL: [Self; 4] = [
+    pub(crate) const ALL: [Self; 4] = [
         Self::new(3, "3h", "3 hours"),
         Self::DAY,
         Self::new(7 * 24, "7d", "7 days"),
@@ -59,21 +59,6 @@ impl TrendRange {
     pub fn length_ms(self) -> i64 {
         self.hours * 3_600_000
     }
-
-    /// Returns a link to `page` for each range.
-    pub(crate) fn choices(self, page: &str) -> Vec<Choice> {
-        Vec::from(Self::ALL.map(|range| Choice {
-            label: range.label,
-            address: crate::html::links::with_range(page, range.word),
-            is_chosen: range == self,
-        }))
-    }
-}
-
-pub(crate) struct Choice {
-    pub(crate) label: &'static str,
-    pub(crate) address: String,
-    pub(crate) is_chosen: bool,
 }
 
 /// Renders the section. If the reader can choose the period, `choice` has the page's URL and the
@@ -90,16 +75,14 @@ pub fn region(
     };
     let mut section = Section {
         context,
-        choices: choice.map_or_else(Vec::new, |(page, range)| range.choices(page)),
-        error: trends.error(),
+        trends,
+        choice,
         plots: Vec::new(),
         steps,
         step_length: text::age(u64::from(trends.step_length_s) * 1_000),
         axis,
         marks: mark_bars(trends, axis),
         notes: Vec::new(),
-        changes: trends.changes.iter().rev().take(MAX_CHANGES).collect(),
-        older_changes: trends.changes.len().saturating_sub(MAX_CHANGES),
     };
 
     let (mut zero, mut unknown) = (Vec::new(), Vec::new());
@@ -120,24 +103,22 @@ pub fn region(
 #[template(path = "trends.html")]
 struct Section<'a> {
     context: PageContext<'a>,
-    choices: Vec<Choice>,
-    error: &'a str,
+    trends: &'a GetTrendsResponse,
+    choice: Option<(&'a str, TrendRange)>,
     plots: Vec<Plot>,
     steps: Range<u32>,
     step_length: String,
     axis: TimeAxis,
     marks: Vec<(&'static str, Vec<Bar>)>,
     notes: Vec<String>,
-    changes: Vec<&'a SettingChange>,
-    older_changes: usize,
 }
 
 impl Section<'_> {
     fn is_empty(&self) -> bool {
-        self.error.is_empty()
+        self.trends.error().is_empty()
             && self.plots.is_empty()
             && self.notes.is_empty()
-            && self.changes.is_empty()
+            && self.trends.changes.is_empty()
     }
 }
 
