@@ -95,11 +95,4 @@ impl FramedPage<'_> {
     fn has_navigation(&self) -> bool {
         matches!(self.layout, Layout::Full(_))
     }
-
-    fn layout_name(&self) -> &'static str {
-        match self.layout {
-            Layout::Full(_) => "full",
-            Layout::Plain => "plain",
-        }
-    }
 }

@@ -4,7 +4,6 @@ pub mod alerting;
 pub mod causes;
 pub mod details;
 pub mod item;
-pub(crate) mod maintenances;
 pub mod matrix;
 pub mod network;
 pub mod node_table;

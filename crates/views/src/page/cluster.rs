@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use askama::Template;
+use facts::name::identity::short_name;
 use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
 use proto::v1::{
@@ -15,7 +16,6 @@ use crate::html::failure;
 use crate::html::parts::{self, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region, Tab};
 use crate::layout::item::Item;
-use crate::layout::maintenances;
 use crate::layout::matrix::{self, LinkPicture};
 use crate::layout::node_table::{Clicks, NodeTable, Simulation, TableHtml};
 use crate::layout::risks::{self, RiskRow};
@@ -103,13 +103,11 @@ impl ClusterPage<'_> {
         }
     }
 
-    /// Describes the current maintenance.
+    /// Says who holds the current maintenance and why: `anna works on pve-03: new kernel`.
     fn maintenance_sentence(&self) -> Option<String> {
-        let maintenance = self
-            .maintenances
-            .iter()
-            .find(|maintenance| maintenance.is_held())?;
-        Some(maintenances::describe_work(maintenance))
+        let held = self.maintenances.iter().find(|it| it.is_held())?;
+        let (owner, target) = (short_name(&held.owner), held.target());
+        Some(format!("{owner} works on {target}: {}", held.reason))
     }
 
     /// Returns the address of the section in Proxmox's manual that a problem's rule is based on.

@@ -47,10 +47,6 @@ impl Report<'_> {
         })
     }
 
-    fn read_at(&self) -> String {
-        clock(self.diagnosis.read_unix_ms)
-    }
-
     /// Renders the tables of the Network page. Their links stay inside the file.
     fn networks_html(&self) -> Html {
         let links = Links {

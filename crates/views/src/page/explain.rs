@@ -31,10 +31,6 @@ impl Page for RulesPage<'_> {
 }
 
 impl RulesPage<'_> {
-    fn all(&self) -> Vec<HelpPage> {
-        HelpPage::all().collect()
-    }
-
     /// Renders the page's Markdown as HTML, without any raw HTML that it contains.
     fn documentation_html(&self) -> Html {
         let markdown = self.help.map(rule::documentation).unwrap_or_default();

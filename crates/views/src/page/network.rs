@@ -38,10 +38,6 @@ impl Page for NetworkPage<'_> {
 }
 
 impl NetworkPage<'_> {
-    fn headline(&self) -> Item {
-        network::summary(self.network)
-    }
-
     fn silent_nodes(&self) -> Vec<&NetworkNode> {
         let nodes = self.network.nodes.iter();
         nodes.filter(|node| !node.is_current).collect()
@@ -56,19 +52,11 @@ impl NetworkPage<'_> {
         Safe(format!("; its rows are from {}", moment.0))
     }
 
-    fn network_tables(&self) -> Vec<Table> {
-        network::networks(self.network)
-    }
-
     fn measurement_tables(&self) -> Vec<Table> {
         let is_one_node = self.network.nodes.len() == 1;
         let mut tables = network::echo_test_tables(&self.network.measured, is_one_node);
         tables.extend(network::error_counters(self.network));
         tables
-    }
-
-    fn guest_vlan_table(&self) -> Option<Table> {
-        network::guest_vlans(self.network)
     }
 
     fn symbol(line: &Item) -> Symbol {

@@ -78,7 +78,11 @@ enum PortGroup<'a> {
 
 impl NodeTable {
     pub fn new(overview: &Overview) -> Self {
-        Self::simulated(&Simulation::without_failures(overview))
+        Self::simulated(&Simulation {
+            overview,
+            failures: &[],
+            outcome: None,
+        })
     }
 
     pub(crate) fn simulated(simulation: &Simulation<'_>) -> Self {

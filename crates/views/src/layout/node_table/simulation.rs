@@ -16,16 +16,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) outcome: Option<&'a WhatIfResponse>,
 }
 
-impl<'a> Simulation<'a> {
-    /// Shows the cluster as it is.
-    pub(super) fn without_failures(overview: &'a Overview) -> Self {
-        Self {
-            overview,
-            failures: &[],
-            outcome: None,
-        }
-    }
-
+impl Simulation<'_> {
     fn failed_parts(&self) -> impl Iterator<Item = &Part> {
         self.failures.iter().flat_map(|failure| &failure.part)
     }
