@@ -8,9 +8,9 @@ use std::time::Duration;
 use facts::shell;
 use facts::text::error_chain;
 use proto::v1;
-use serde::Deserialize;
 
-use super::{login, status};
+use super::login::{self, Link};
+use super::status;
 use crate::client::{Client, QueryClient};
 use crate::render::terminal;
 use crate::setup::{
@@ -119,8 +119,8 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     }
 
     print_line("");
-    match collector.run_json("quorate login --json", &[]) {
-        Ok(link) => print_ignoring_errors(&login_instructions(link, &site.login, &collector.name)),
+    match collector.run_json::<Link>("quorate login --json", &[]) {
+        Ok(link) => print_ignoring_errors(&login_instructions(&link, &site.login, &collector.name)),
         Err(error) => print_line(&format!("No link to the page: {}", error_chain(&error))),
     }
 
@@ -242,17 +242,8 @@ fn send_test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool 
     sent.is_ok()
 }
 
-/// The output of `quorate login --json`.
-#[derive(Deserialize)]
-struct Link {
-    url: String,
-    valid_s: u32,
-    fingerprint: Option<String>,
-    other_hosts: Vec<String>,
-}
-
 /// Explains how to open the page from a workstation.
-fn login_instructions(link: Link, ssh_login: &str, collector: &str) -> String {
+fn login_instructions(link: &Link, ssh_login: &str, collector: &str) -> String {
     let authority = link.url.split('/').nth(2).unwrap_or_default();
     let port = authority
         .rsplit(':')
@@ -272,12 +263,7 @@ fn login_instructions(link: Link, ssh_login: &str, collector: &str) -> String {
         (_, None) => String::new(),
     };
 
-    let link = login::render_link(&v1::LoginLink {
-        url: link.url,
-        valid_s: link.valid_s,
-        fingerprint: link.fingerprint.unwrap_or_default(),
-        other_hosts: link.other_hosts,
-    });
+    let link = login::render_link(link);
     format!(
         "Open the page, and choose your password:\n  {link}For a new link, run `quorate login` as root on {collector}.\n\n{advice}"
     )
@@ -296,7 +282,7 @@ mod tests {
             fingerprint: None,
             other_hosts: vec!["monitor".to_owned()],
         };
-        login_instructions(link, "pi@monitor", "monitor")
+        login_instructions(&link, "pi@monitor", "monitor")
     }
 
     #[test]

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use proto::v1;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::client::{Client, ClientArgs, PageClient};
+use crate::client::{Client, ClientArgs, ClientError, PageClient};
 use crate::render::answer::OutputArgs;
 use crate::render::{answer, terminal};
 
@@ -30,40 +30,34 @@ pub(crate) struct Args {
     output: OutputArgs,
 }
 
-#[derive(Serialize)]
-struct LoginLink<'a> {
-    url: &'a str,
-    valid_s: u32,
+/// The output of `quorate login --json`, which `quorate install` reads.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Link {
+    pub(super) url: String,
+    pub(super) valid_s: u32,
     /// The fingerprint of the web page's certificate. `null` if browsers trust the certificate, or
     /// if there is no TLS.
-    fingerprint: Option<&'a str>,
-    other_hosts: &'a [String],
+    pub(super) fingerprint: Option<String>,
+    pub(super) other_hosts: Vec<String>,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let client = Client::new(&args.client_args);
-    let link = client.and_then(|it| it.call(PageClient::create_login, &v1::CreateLoginRequest {}));
-    let is_json = args.output.json;
-    let text = link.map(|link| {
-        if is_json {
-            render_json(&link)
-        } else {
-            render_link(&link)
-        }
-    });
-    answer::print(text, is_json)
+    let text = create_link(args).map(|link| args.output.format(&link, || render_link(&link)));
+    answer::print(text, args.output.json)
 }
 
-fn render_json(link: &v1::LoginLink) -> String {
-    answer::to_line(&LoginLink {
-        url: &link.url,
+fn create_link(args: &Args) -> Result<Link, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let link = client.call(PageClient::create_login, &v1::CreateLoginRequest {})?;
+    Ok(Link {
+        url: link.url,
         valid_s: link.valid_s,
-        fingerprint: Some(link.fingerprint.as_str()).filter(|known| !known.is_empty()),
-        other_hosts: &link.other_hosts,
+        fingerprint: Some(link.fingerprint).filter(|known| !known.is_empty()),
+        other_hosts: link.other_hosts,
     })
 }
 
-pub(super) fn render_link(link: &v1::LoginLink) -> String {
+pub(super) fn render_link(link: &Link) -> String {
     let mut text = format!(
         "{}\n\nThe link works once, within {} minutes.\n",
         terminal::escape(&link.url),
@@ -73,11 +67,11 @@ pub(super) fn render_link(link: &v1::LoginLink) -> String {
         let hosts = terminal::escape(&link.other_hosts.join(", "));
         text += &format!("It also works with these hosts: {hosts}\n");
     }
-    if !link.fingerprint.is_empty() {
+    if let Some(fingerprint) = &link.fingerprint {
         text.push_str(
             "The browser will warn about the collector's own certificate. Accept it if its SHA-256 is\n",
         );
-        text.push_str(&terminal::escape(&link.fingerprint));
+        text.push_str(&terminal::escape(fingerprint));
         text.push('\n');
     }
     text
