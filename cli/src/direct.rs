@@ -6,12 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use facts::journal::{JournalEvent, boot_end, boots};
+use facts::journal::{boot_end, boots};
 use facts::name::{BadName, NodeName};
 use facts::parse::journal;
 use facts::report::NodeReport;
 use facts::shell;
-use facts::text::{Unreadable, error_chain, escape_unprintable};
+use facts::text::{error_chain, escape_unprintable};
 use health::cluster::{Cluster, NodeFacts, Now};
 use health::topology::Site;
 use jiff::Timestamp;
@@ -64,8 +64,6 @@ pub(crate) enum DirectError {
     Unnamed { root: PathBuf, source: BadName },
     #[error("two directories are captures of {0}")]
     CapturedTwice(NodeName),
-    #[error("cannot read the output of journalctl")]
-    Journal(#[from] Unreadable),
     #[error(transparent)]
     OwnNode(#[from] OwnNodeError),
     #[error(transparent)]
@@ -352,8 +350,9 @@ fn last_restart(shell: &Shell, node: &NodeName) -> Option<Restart> {
         "{all} -b -1 -n 2000; {all} -b | head -n 1000; journalctl -q -o json -b -t systemd-pstore"
     );
     let script = crate::ssh::in_background(&script, RESTART_TIMEOUT);
-    let events = read_journal_events(shell, &script, RESTART_TIMEOUT).ok()?;
-    let boots = Vec::from_iter(boots(&events));
+    let output = shell.output(&script, &[], RESTART_TIMEOUT).ok()?;
+    let parsed = journal::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
+    let boots = Vec::from_iter(boots(&parsed.value.events));
     let [.., before, present] = boots[..] else {
         return None;
     };
@@ -368,16 +367,6 @@ fn last_restart(shell: &Shell, node: &NodeName) -> Option<Restart> {
 fn journalctl_command() -> String {
     let command = "journalctl -o json --no-pager".to_owned();
     journal::programs().fold(command, |command, name| format!("{command} -t {name}"))
-}
-
-fn read_journal_events(
-    shell: &Shell,
-    script: &str,
-    timeout: Duration,
-) -> Result<Vec<JournalEvent>, DirectError> {
-    let output = shell.output(script, &[], timeout)?;
-    let parsed = journal::parse(&String::from_utf8_lossy(&output.stdout))?;
-    Ok(parsed.value.events)
 }
 
 #[cfg(test)]

@@ -34,11 +34,7 @@ pub(super) fn check_request(
             Part::Node(node) => request.nodes.push(node),
             Part::Switch(switch) => request.switches.push(switch),
             Part::Network(link) => request.networks.push(link),
-            other => {
-                return Err(unsupported_target_error(&views::convert::describe_failure(
-                    &other.into(),
-                )));
-            }
+            _ => return Err(unsupported_target_error(&names.join(", "))),
         }
     }
     Ok(request)

@@ -80,15 +80,6 @@ pub fn parse_part(part: &failure::Part) -> Result<Element, BadFailure> {
     })
 }
 
-/// Returns `node pve-01`, or `switch sw-a, mute` if the component keeps its carrier.
-pub fn describe_failure(failure: &v1::Failure) -> String {
-    match parse_failure(failure) {
-        Ok(failure) => failure.to_string(),
-        // A newer collector can name a kind of part that this version does not know.
-        Err(_) => "an unknown part".to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

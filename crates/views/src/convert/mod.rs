@@ -13,7 +13,7 @@ mod verdict;
 mod what_if;
 
 pub use diagnosis::{diagnosis, diagnosis_sections, diagnosis_sentence};
-pub use failure::{BadFailure, describe_failure, failure_part, parse_failure, parse_part};
+pub use failure::{BadFailure, failure_part, parse_failure, parse_part};
 pub use forecast::risks;
 pub use network::add_missed_frames;
 pub use overview::{overview, pending_reset};

@@ -165,7 +165,7 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
     let failure = v1::Failure::from(part);
     v1::Risk {
         guests: 0,
-        premise: format!("{} fails", views::convert::describe_failure(&failure)),
+        premise: format!("{} fails", views::convert::parse_failure(&failure).unwrap()),
         failures: vec![failure],
         rank: rank.into(),
         worst: rank.into(),
