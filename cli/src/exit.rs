@@ -85,7 +85,3 @@ pub(crate) fn install_panic_hook() {
         );
     }));
 }
-
-pub(crate) fn code_after_panic() -> ExitCode {
-    ExitCode::from(UNKNOWN)
-}

@@ -33,5 +33,5 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli.run(),
         Err(error) => exit::report_parse_error(&error, &command(), &args),
     };
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| exit::code_after_panic())
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or(ExitCode::from(exit::UNKNOWN))
 }

@@ -72,26 +72,18 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 
     let is_json = args.output.json;
+    let format = |verdict| exit_code_and_output(args, &verdict);
     if args.local {
-        let verdict = check_own_node(args.action);
-        return answer::print_verdict_or_error(
-            verdict.map(|verdict| exit_code_and_output(args, &verdict)),
-            is_json,
-        );
+        return answer::print_verdict_or_error(check_own_node(args.action).map(format), is_json);
     }
 
     match ask_collector(args) {
-        Ok(verdict) => {
-            let (code, text) = exit_code_and_output(args, &verdict);
-            answer::print_with_code(code, &text)
-        }
-        Err(error) => {
+        Err(error @ ClientError::Unreachable { .. }) if !is_json => {
             let mut text = answer::format_unknown(&error, is_json);
-            if !is_json && matches!(error, ClientError::Unreachable { .. }) {
-                text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
-            }
+            text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
             answer::print_with_code(exit::UNKNOWN, &text)
         }
+        result => answer::print_verdict_or_error(result.map(format), is_json),
     }
 }
 

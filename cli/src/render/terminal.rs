@@ -3,7 +3,8 @@
 use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
-use facts::text::escape_unprintable;
+/// Escapes untrusted text, so that it cannot move the cursor or change colours.
+pub(crate) use facts::text::escape_unprintable as escape;
 pub(crate) use health::words::exact_time;
 pub(crate) use views::text::age;
 pub(crate) use views::text::wrap;
@@ -46,11 +47,6 @@ pub(crate) fn width() -> Option<usize> {
 /// The width for tables, which also fit a standard terminal when they go through a pipe.
 pub(crate) fn table_width() -> usize {
     width().unwrap_or(80)
-}
-
-/// Escapes untrusted text, so that it cannot move the cursor or change colours.
-pub(crate) fn escape(text: &str) -> String {
-    escape_unprintable(text)
 }
 
 /// Escapes and wraps each line.

@@ -251,13 +251,9 @@ fn next_steps(
         lines.push("If you go on, you risk an outage.".to_owned());
     }
 
-    let end = match maintenance.nodes.first() {
-        Some(node) => shell!("quorate maintenance end {} --not-rebooted", node),
-        None => shell!(
-            "quorate maintenance end {} --not-rebooted",
-            maintenance.switch()
-        ),
-    };
+    let node = maintenance.nodes.first();
+    let target = node.map_or(maintenance.switch(), String::as_str);
+    let end = shell!("quorate maintenance end {} --not-rebooted", target);
     let settles_s = maintenance.settles_ms / 1_000;
     let planned = terminal::age(u64::from(maintenance.planned_s) * 1_000);
     lines.extend([
@@ -330,17 +326,15 @@ fn list_maintenances(args: &Args) -> Result<String, ClientError> {
         .maintenances
         .iter()
         .partition(|maintenance| maintenance.is_held());
-    text.extend(
-        held.iter()
-            .map(|maintenance| render_maintenance(maintenance, width)),
-    );
+    for maintenance in held {
+        text += &render_maintenance(maintenance, width);
+    }
     if !past.is_empty() {
         text.push_str("\nPast maintenance:\n");
     }
-    text.extend(
-        past.iter()
-            .map(|maintenance| render_maintenance(maintenance, width)),
-    );
+    for maintenance in past {
+        text += &render_maintenance(maintenance, width);
+    }
     Ok(text)
 }
 
