@@ -583,17 +583,22 @@ fn fill(command: &str, node: &NodeName) -> String {
     command.replace(PLACEHOLDER, node.as_str())
 }
 
-/// Stops at a node whose verdict refuses because it hosts the collector. No wait would change that.
+/// Stops at a node whose verdict refuses because it hosts the collector, or might. No wait would change
+/// that.
 fn stop_at_collector(node: &v1::RolloutNode) -> Result<(), Stop> {
     let mut obstacles = node.obstacles.iter();
     let Some(reason) = obstacles.find(|reason| reason.is(ReasonKind::CollectorHere)) else {
         return Ok(());
     };
 
-    let mut why = format!(
-        "{} hosts the collector. Move that to an updated node",
-        node.name
-    );
+    let name = &node.name;
+    if reason.answer() == v1::Answer::Unknown {
+        let step = &reason.step;
+        let why = format!("{name} might host the collector. {step} After that, run this again");
+        return Err(Stop::new(COLLECTOR_LEFT, why));
+    }
+
+    let mut why = format!("{name} hosts the collector. Move that to an updated node");
     if let Some(problem) = reason.problem {
         let accept = shell!("quorate mute {} --accept --for 1d", problem);
         why += &format!(", or do without alerts during the reboot: `{accept}`");
@@ -906,5 +911,22 @@ mod tests {
             let resumption = Resumption::of(&maintenance, &maintenance_reason(1), true);
             assert_eq!(format!("{resumption:?}"), expected);
         }
+    }
+
+    #[test]
+    fn stop_at_the_collector_says_how_sure_its_place_is() {
+        let sentence = |answer: v1::Answer| {
+            let mut node = node("pve-01", &[]);
+            node.obstacles.push(v1::Reason {
+                kind: ReasonKind::CollectorHere.name().to_owned(),
+                answer: answer.into(),
+                step: "Say where it runs.".to_owned(),
+                ..v1::Reason::default()
+            });
+            stop_at_collector(&node).unwrap_err().0.sentence
+        };
+
+        assert!(sentence(v1::Answer::NoGo).starts_with("pve-01 hosts the collector. Move"));
+        assert!(sentence(v1::Answer::Unknown).starts_with("pve-01 might host the collector. Say"));
     }
 }
