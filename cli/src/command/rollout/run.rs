@@ -224,7 +224,7 @@ impl<'a> Runner<'a> {
 
         // A node that an earlier run has left can be down, or its dpkg busy. That is finished first.
         if pending_nodes(&before).all(|node| node.state() == State::Waiting) {
-            self.simulate_once(&before)?;
+            self.simulate(&before)?;
         }
 
         let is_opened_early = self.open_for_named_nodes()?;
@@ -421,7 +421,7 @@ impl<'a> Runner<'a> {
         match node.state() {
             State::Waiting => {
                 stop_at_collector(node)?;
-                self.simulate_once(rollout)?;
+                self.simulate_if_put_off(rollout)?;
                 if !self.options.no_evacuate {
                     self.evacuate(number, &name)?;
                 }

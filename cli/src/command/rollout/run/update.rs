@@ -9,14 +9,15 @@ use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
 use super::{
-    Runner, Stop, confirm_guests_staying_off, fill, parse_node_name, pending_nodes, print_lines,
-    require_finished,
+    DECLINED, Runner, Stop, confirm_guests_staying_off, fill, parse_node_name, pending_nodes,
+    print_lines, require_finished,
 };
 use crate::command::action::ActionArg;
 use crate::command::maintenance::run::{NOT_BACK, NOT_KNOWN, POLL_INTERVAL, print_status};
 use crate::command::rollout::own_host;
 use crate::command::rollout::upgrade::{self, Lists, UpgradeError};
 use crate::exit;
+use crate::render::terminal;
 
 const UNSAFE_UPGRADE: u8 = 74;
 /// The time that the agents get to report new lists of updates. A package that apt keeps back is in the
@@ -24,10 +25,10 @@ const UNSAFE_UPGRADE: u8 = 74;
 const REPORTED_WITHIN: Duration = Duration::from_secs(20);
 
 impl Runner<'_> {
-    /// Refreshes the lists of packages and simulates the upgrade on all nodes that take part, unless this
-    /// run has done so. Finished nodes count too, so that the others get what they got.
-    pub(super) fn simulate_once(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
-        if !self.options.uses_apt() || !self.simulations.borrow().is_empty() {
+    /// Refreshes the lists of packages and simulates the upgrade on all nodes that take part. Finished
+    /// nodes count too, so that the others get what they got.
+    pub(super) fn simulate(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
+        if !self.options.uses_apt() {
             return Ok(());
         }
 
@@ -45,6 +46,24 @@ impl Runner<'_> {
             .replace(simulations.map_err(|lines| refuse(&lines))?);
 
         self.wait_for_lists()
+    }
+
+    /// Simulates the upgrade if unfinished work came first. The confirmed plan then showed no removals, so
+    /// they get a question of their own.
+    pub(super) fn simulate_if_put_off(&self, rollout: &v1::Rollout) -> Result<(), Stop> {
+        if !self.simulations.borrow().is_empty() {
+            return Ok(());
+        }
+        self.simulate(rollout)?;
+
+        let removals = self.describe_removals();
+        if !removals.is_empty() {
+            print_lines(&removals);
+            if !self.options.yes && !terminal::confirm("Go on?") {
+                return Err(Stop::new(DECLINED, "it was not confirmed"));
+            }
+        }
+        Ok(())
     }
 
     /// Waits until the collector, which makes the plan, knows which nodes have updates.
