@@ -5,7 +5,7 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use facts::corosync::conf::{ConfCopy, CorosyncConf, node_names};
@@ -41,7 +41,10 @@ pub(crate) enum SshError {
     #[error("cannot read the list of nodes from {}", ConfCopy::Local.path())]
     Nodelist(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("cannot run {program}")]
-    Spawn { program: String, source: io::Error },
+    Spawn {
+        program: &'static str,
+        source: io::Error,
+    },
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
     /// The command or ssh itself failed. Holds the end of its error output.
@@ -233,24 +236,8 @@ impl Shell {
         Self::Remote(args)
     }
 
-    /// Returns the command that runs the POSIX shell `script` on the node, without a time limit.
-    pub(crate) fn command(&self, script: &str) -> Command {
-        let (program, args, script) = match self {
-            Self::Local => ("sh", &["-c".to_owned()][..], script.to_owned()),
-            // Root's login shell need not be a POSIX shell.
-            Self::Remote(args) => (
-                "ssh",
-                &args[..],
-                shell!("exec sh -c").exact_arg(script).to_string(),
-            ),
-        };
-        let mut command = Command::new(program);
-        command.args(args).arg(script);
-        command
-    }
-
-    /// Runs `script` with `input` on its standard input, and returns its standard output. Fails
-    /// unless it exits 0.
+    /// Runs the POSIX shell `script` with `input` on its standard input, and returns its standard output.
+    /// Fails unless it exits 0.
     pub(crate) fn run(
         &self,
         script: &str,
@@ -277,9 +264,17 @@ impl Shell {
         input: &[u8],
         timeout: Duration,
     ) -> Result<Output, SshError> {
-        let command = self.command(script);
-        let program = command.get_program().to_string_lossy().into_owned();
-        let mut command = tokio::process::Command::from(command);
+        let (program, args, script) = match self {
+            Self::Local => ("sh", &["-c".to_owned()][..], script.to_owned()),
+            // Root's login shell need not be a POSIX shell.
+            Self::Remote(args) => (
+                "ssh",
+                &args[..],
+                shell!("exec sh -c").exact_arg(script).to_string(),
+            ),
+        };
+        let mut command = tokio::process::Command::new(program);
+        command.args(args).arg(script);
         command.stdin(Stdio::piped()).kill_on_drop(true);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
 

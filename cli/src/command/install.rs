@@ -88,7 +88,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn install(args: &Args) -> Result<ExitCode, SetupError> {
     let source = Source::find(args.packages.as_deref())?;
-    let settings = read_settings(args)?;
+    let heartbeat_file = args.heartbeat_url_file.as_deref();
+    let settings = CollectorSettings {
+        config: args.config.as_deref().map(read_file).transpose()?,
+        heartbeat_url: heartbeat_file.map(read_heartbeat_url).transpose()?,
+    };
     let address = args.address.as_deref();
     let site = Site::examine(
         Some(&args.collector),
@@ -133,17 +137,6 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
         print_line("  quorate network test");
     }
     Ok(ExitCode::from(if is_delivered { 0 } else { NO_ALERT }))
-}
-
-fn read_settings(args: &Args) -> Result<CollectorSettings, SetupError> {
-    let mut settings = CollectorSettings::default();
-    if let Some(path) = &args.config {
-        settings.config = Some(read_file(path)?);
-    }
-    if let Some(path) = &args.heartbeat_url_file {
-        settings.heartbeat_url = Some(read_heartbeat_url(path)?);
-    }
-    Ok(settings)
 }
 
 /// Waits for the first findings, and fetches the status through this node's agent.

@@ -118,7 +118,7 @@ impl SharedConnection {
             .stdout(Stdio::piped())
             .spawn()
             .map_err(|source| SshError::Spawn {
-                program: "ssh".to_owned(),
+                program: "ssh",
                 source,
             })?;
 

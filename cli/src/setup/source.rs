@@ -1,7 +1,6 @@
 //! Finds Quorate's packages: files on this node, or the apt repository that this node uses.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use super::machine::{Machine, SetupError};
@@ -109,19 +108,16 @@ fn newest_version(files: Option<&[String]>) -> String {
 }
 
 fn list_directory(dir: &Path) -> Result<(PathBuf, Vec<String>), SetupError> {
-    let path = dir.to_owned();
-    match file_names(dir) {
-        Ok(names) => Ok((path, names)),
-        Err(source) => Err(SetupError::Read { path, source }),
-    }
-}
-
-fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+    let unreadable = |source| SetupError::Read {
+        path: dir.to_owned(),
+        source,
+    };
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        names.push(entry?.file_name().to_string_lossy().into_owned());
+    for entry in fs::read_dir(dir).map_err(unreadable)? {
+        let name = entry.map_err(unreadable)?.file_name();
+        names.push(name.to_string_lossy().into_owned());
     }
-    Ok(names)
+    Ok((dir.to_owned(), names))
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, SetupError> {
