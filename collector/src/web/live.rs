@@ -23,8 +23,7 @@ use tokio::time::{sleep, timeout};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use views::html::links::Links;
 use views::html::live::{ALIVE, ALIVE_EVERY_MS, REGION};
-use views::html::region::Layout;
-use views::{Page, Region};
+use views::{Content, Region};
 
 use super::pages::PageCache;
 use super::reader::shared_reader;
@@ -54,10 +53,7 @@ pub(super) struct PageKey {
 /// One rendering of a page.
 #[derive(Debug)]
 pub(super) struct RenderedPage {
-    pub(super) title: String,
-    pub(super) layout: Layout,
-    pub(super) regions: Vec<Region>,
-    pub(super) forms: &'static [&'static str],
+    pub(super) content: Content,
     pub(super) links: Links,
     /// All clusters that the reader can see. `cluster` is the one that the page shows.
     pub(super) clusters: Vec<Cluster>,
@@ -66,24 +62,6 @@ pub(super) struct RenderedPage {
     pub(super) can_act: bool,
     pub(super) code: StatusCode,
     pub(super) rendered_at: Instant,
-}
-
-impl Page for RenderedPage {
-    fn title(&self) -> String {
-        self.title.clone()
-    }
-
-    fn layout(&self) -> Layout {
-        self.layout
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        self.regions.clone()
-    }
-
-    fn forms(&self) -> &'static [&'static str] {
-        self.forms
-    }
 }
 
 impl WebServer {
@@ -211,7 +189,7 @@ fn has_moved(server: &WebServer, cluster: Option<&ClusterId>) -> bool {
 /// Returns an event for each region that differs from those `sent` before, and the keep-alive event.
 fn events_for(page: &RenderedPage, sent: &[Region]) -> Vec<Event> {
     let mut events = Vec::new();
-    for region in &page.regions {
+    for region in &page.content.regions {
         if !sent.contains(region) {
             events.push(Event::default().event(REGION).data(&region.html));
         }
@@ -237,7 +215,7 @@ async fn send_changes(
                     return;
                 }
             }
-            sent.clone_from(&newest.regions);
+            sent.clone_from(&newest.content.regions);
         }
 
         tokio::select! {

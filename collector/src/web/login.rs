@@ -20,7 +20,7 @@ use jiff::Timestamp;
 use tokio::task::block_in_place;
 use views::html::frame::Frame;
 use views::html::links::Links;
-use views::html::region::PageContext;
+use views::html::region::{Page as _, PageContext};
 use views::page::notice::LoginPage;
 
 use super::oidc::Provider;
@@ -151,7 +151,7 @@ fn login_page(server: &WebServer, code: StatusCode, fields: LoginFields<'_>) -> 
         has_password: fields.has_password,
         why: fields.why,
     };
-    (code, Html(frame.render(&page))).into_response()
+    (code, Html(frame.render(&page.content()))).into_response()
 }
 
 /// Logs the error, and returns the response for a login that cannot be handled.

@@ -81,7 +81,7 @@ impl PageMaker {
 
         let sources = self.sources.as_ref();
         let reset = sources.and_then(|sources| pending_reset(&sources.view()));
-        page.regions.insert(0, reset_banner(reset.as_ref()));
+        page.content.regions.insert(0, reset_banner(reset.as_ref()));
 
         RenderedPage {
             can_act: self.can_act,
@@ -535,10 +535,7 @@ impl PageMaker {
 /// Renders a page's regions. [`PageMaker::finish_page`] adds the reader's context.
 pub(super) fn to_rendered_page(page: &dyn Page) -> RenderedPage {
     RenderedPage {
-        title: page.title(),
-        layout: page.layout(),
-        regions: page.regions(),
-        forms: page.forms(),
+        content: page.content(),
         links: Links::default(),
         clusters: Vec::new(),
         cluster: None,

@@ -87,7 +87,7 @@ impl WebServer {
             token: &visitor.form_token,
             live,
         };
-        (page.code, Html(frame.render(page))).into_response()
+        (page.code, Html(frame.render(&page.content))).into_response()
     }
 }
 

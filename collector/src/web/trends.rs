@@ -34,7 +34,7 @@ impl TrendsCache {
         let Some(plots) = &self.plots else {
             return;
         };
-        let regions = &mut page.regions;
+        let regions = &mut page.content.regions;
         let later = regions
             .iter()
             .position(|region| LATER_REGIONS.contains(&region.id));

@@ -15,4 +15,4 @@ pub mod text;
 pub mod verdict;
 
 pub use html::parts::Symbol;
-pub use html::region::{Layout, Page, PageContext, Region, Tab};
+pub use html::region::{Content, Layout, Page, PageContext, Region, Tab};

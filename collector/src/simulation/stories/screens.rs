@@ -15,7 +15,7 @@ use views::html::frame::Frame;
 use views::html::links::Links;
 use views::layout::summary::Summary;
 use views::page::cluster::{ClusterPage, Mode};
-use views::{PageContext, Symbol};
+use views::{Page as _, PageContext, Symbol};
 
 use crate::api::query::cluster_status;
 use crate::simulation::collector::Collector;
@@ -135,7 +135,7 @@ impl Screen {
             token: "",
             live: "",
         };
-        let html = frame.render(&ClusterPage {
+        let page = ClusterPage {
             context,
             status: &self.status,
             collector_problems: &[],
@@ -143,7 +143,8 @@ impl Screen {
             risks: None,
             maintenances: &[],
             mode: Mode::Live,
-        });
+        };
+        let html = frame.render(&page.content());
 
         let file = folder.join("index.html");
         fs::write(&file, html)?;

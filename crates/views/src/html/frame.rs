@@ -6,7 +6,7 @@ use proto::v1::{Cluster, PendingReset};
 use crate::Symbol;
 use crate::html::assets::{ICON, MORPH, SCRIPT, STATE_ICONS, STYLE};
 use crate::html::links::Links;
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, PageContext, Region, Tab};
 use crate::html::{live, parts};
 
 /// The reload interval in seconds for browsers without scripts.
@@ -33,10 +33,7 @@ pub struct Frame<'a> {
 struct FramedPage<'a> {
     frame: &'a Frame<'a>,
     links: &'a Links,
-    title: String,
-    layout: Layout,
-    regions: Vec<Region>,
-    forms: &'static [&'static str],
+    page: &'a Content,
 }
 
 #[derive(Template)]
@@ -52,14 +49,11 @@ pub fn reset_banner(reset: Option<&PendingReset>) -> Region {
 
 impl Frame<'_> {
     /// Renders the whole page.
-    pub fn render(&self, page: &dyn Page) -> String {
+    pub fn render(&self, page: &Content) -> String {
         let framed = FramedPage {
             frame: self,
             links: self.context.links,
-            title: page.title(),
-            layout: page.layout(),
-            regions: page.regions(),
-            forms: page.forms(),
+            page,
         };
         framed
             .render()
@@ -88,11 +82,13 @@ impl FramedPage<'_> {
             (Tab::Settings, "Settings", links.settings()),
         ];
         tabs.into_iter()
-            .map(|(tab, name, address)| (name, address, self.layout == Layout::Full(Some(tab))))
+            .map(|(tab, name, address)| {
+                (name, address, self.page.layout == Layout::Full(Some(tab)))
+            })
             .collect()
     }
 
     fn has_navigation(&self) -> bool {
-        matches!(self.layout, Layout::Full(_))
+        matches!(self.page.layout, Layout::Full(_))
     }
 }

@@ -53,19 +53,19 @@ pub enum Layout {
     Plain,
 }
 
-pub trait Page {
+/// What a page shows inside its frame.
+#[derive(Debug, Clone)]
+pub struct Content {
     /// A short title for the browser's tab.
-    fn title(&self) -> String;
-
-    fn layout(&self) -> Layout;
-
-    /// Returns the page's separately updated parts: always the same ones in the same order, even if
-    /// empty.
-    fn regions(&self) -> Vec<Region>;
-
+    pub title: String,
+    pub layout: Layout,
+    /// The separately updated parts: always the same ones in the same order, even if empty.
+    pub regions: Vec<Region>,
     /// The ids of the page's forms. The frame adds the user's CSRF token to each, because HTML that
     /// is shared between users cannot contain it.
-    fn forms(&self) -> &'static [&'static str] {
-        &[]
-    }
+    pub forms: &'static [&'static str],
+}
+
+pub trait Page {
+    fn content(&self) -> Content;
 }

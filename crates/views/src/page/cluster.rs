@@ -14,7 +14,7 @@ use proto::v1::{
 use crate::convert::HasText;
 use crate::html::failure;
 use crate::html::parts::{self, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::layout::item::Item;
 use crate::layout::matrix::{self, LinkPicture};
 use crate::layout::node_table::{Clicks, NodeTable, Simulation, TableHtml};
@@ -54,27 +54,24 @@ pub enum Mode<'a> {
 }
 
 impl Page for ClusterPage<'_> {
-    fn title(&self) -> String {
-        match self.mode {
-            Mode::Live => "Cluster".to_owned(),
-            Mode::Choosing => "Simulation".to_owned(),
-            Mode::Simulating(..) => format!("Simulation without {}", self.failure_names()),
+    fn content(&self) -> Content {
+        Content {
+            title: match self.mode {
+                Mode::Live => "Cluster".to_owned(),
+                Mode::Choosing => "Simulation".to_owned(),
+                Mode::Simulating(..) => format!("Simulation without {}", self.failure_names()),
+            },
+            layout: Layout::Full(Some(Tab::Cluster)),
+            regions: vec![
+                Region::new("news", &self.as_news()),
+                Region::new("nodes", &self.as_nodes()),
+                Region::new("outcome", &self.as_outcome()),
+                Region::new("links", &self.as_links()),
+                Region::new("next", &self.as_next()),
+                Region::new("advice", &self.as_advice()),
+            ],
+            forms: &[],
         }
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Cluster))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("news", &self.as_news()),
-            Region::new("nodes", &self.as_nodes()),
-            Region::new("outcome", &self.as_outcome()),
-            Region::new("links", &self.as_links()),
-            Region::new("next", &self.as_next()),
-            Region::new("advice", &self.as_advice()),
-        ]
     }
 }
 

@@ -63,7 +63,7 @@ impl Report<'_> {
         if let Some(network) = &self.diagnosis.network {
             let page = NetworkPage { context, network };
             // The first region is that page's own headline.
-            for region in page.regions().iter().skip(1) {
+            for region in page.content().regions.iter().skip(1) {
                 html += &region.html;
             }
         }

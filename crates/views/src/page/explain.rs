@@ -6,7 +6,7 @@ use judge::rule::{self, HelpPage};
 use pulldown_cmark::{Event, Parser, html};
 
 use crate::html::parts::Html;
-use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::html::region::{Content, Layout, Page, PageContext, Region};
 
 #[derive(Debug, Template)]
 #[template(path = "rules.html", blocks = ["rules"])]
@@ -17,16 +17,13 @@ pub struct RulesPage<'a> {
 }
 
 impl Page for RulesPage<'_> {
-    fn title(&self) -> String {
-        self.help.map_or("Help", HelpPage::title).to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(None)
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![Region::new("rules", &self.as_rules())]
+    fn content(&self) -> Content {
+        Content {
+            title: self.help.map_or("Help", HelpPage::title).to_owned(),
+            layout: Layout::Full(None),
+            regions: vec![Region::new("rules", &self.as_rules())],
+            forms: &[],
+        }
     }
 }
 

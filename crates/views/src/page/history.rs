@@ -11,7 +11,7 @@ use proto::v1::{
 };
 
 use crate::html::parts::{self, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::html::time_axis::{Bar, DAY_MS, TimeAxis};
 use crate::layout::causes;
 use crate::page::trends::{TrendRange, mark_periods, step_start_ms};
@@ -77,19 +77,16 @@ impl Lane {
 }
 
 impl Page for HistoryPage<'_> {
-    fn title(&self) -> String {
-        "History".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::History))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("timeline", &self.as_timeline()),
-            Region::new("entries", &self.as_entries()),
-        ]
+    fn content(&self) -> Content {
+        Content {
+            title: "History".to_owned(),
+            layout: Layout::Full(Some(Tab::History)),
+            regions: vec![
+                Region::new("timeline", &self.as_timeline()),
+                Region::new("entries", &self.as_entries()),
+            ],
+            forms: &[],
+        }
     }
 }
 

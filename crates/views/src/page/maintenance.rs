@@ -9,7 +9,7 @@ use proto::v1::{
 use crate::block::HasBlock;
 use crate::html::form_target::FormTarget;
 use crate::html::parts::{self, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::layout::rollout::{later_obstacles, remark};
 use crate::layout::take_down::TakeDownTarget;
 use crate::text;
@@ -39,30 +39,23 @@ pub struct BeginForm {
 }
 
 impl Page for MaintenancePage<'_> {
-    fn title(&self) -> String {
-        "Maintenance".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Maintenance))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("answer", &self.as_answer()),
-            Region::new("held", &self.as_held()),
-            Region::new("begin", &self.as_begin()),
-            Region::new("rollout", &self.as_rollout()),
-            Region::new("past", &self.as_past()),
-        ]
-    }
-
-    fn forms(&self) -> &'static [&'static str] {
-        // List both forms, so that both get the CSRF token: a live update can replace one with the
-        // other.
-        match self.context.can_act {
-            true => &["begin-form", "end-form"],
-            false => &[],
+    fn content(&self) -> Content {
+        Content {
+            title: "Maintenance".to_owned(),
+            layout: Layout::Full(Some(Tab::Maintenance)),
+            regions: vec![
+                Region::new("answer", &self.as_answer()),
+                Region::new("held", &self.as_held()),
+                Region::new("begin", &self.as_begin()),
+                Region::new("rollout", &self.as_rollout()),
+                Region::new("past", &self.as_past()),
+            ],
+            // List both forms, so that both get the CSRF token: a live update can replace one with the
+            // other.
+            forms: match self.context.can_act {
+                true => &["begin-form", "end-form"],
+                false => &[],
+            },
         }
     }
 }

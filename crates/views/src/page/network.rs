@@ -8,7 +8,7 @@ use askama::filters::Safe;
 use proto::v1::{GetNetworkResponse, NetworkNode};
 
 use crate::html::parts::{self, Html, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::text;
 
 #[derive(Debug, Template)]
@@ -19,21 +19,18 @@ pub struct NetworkPage<'a> {
 }
 
 impl Page for NetworkPage<'_> {
-    fn title(&self) -> String {
-        "Network".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Network))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("network-summary", &self.as_summary()),
-            Region::new("networks", &self.as_networks()),
-            Region::new("guest-vlans", &self.as_vlans()),
-            Region::new("figures", &self.as_figures()),
-        ]
+    fn content(&self) -> Content {
+        Content {
+            title: "Network".to_owned(),
+            layout: Layout::Full(Some(Tab::Network)),
+            regions: vec![
+                Region::new("network-summary", &self.as_summary()),
+                Region::new("networks", &self.as_networks()),
+                Region::new("guest-vlans", &self.as_vlans()),
+                Region::new("figures", &self.as_figures()),
+            ],
+            forms: &[],
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use askama::Template;
 use facts::name::identity::Identity;
 
 use crate::html::parts;
-use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::html::region::{Content, Layout, Page, PageContext, Region};
 
 /// The page whose button redeems a login link. Opening the link does not redeem it, because link
 /// scanners open it before the person does.
@@ -35,16 +35,13 @@ impl LoginPage<'_> {
 }
 
 impl Page for LoginPage<'_> {
-    fn title(&self) -> String {
-        "Log in".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Plain
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![Region::new("login", &self.as_login())]
+    fn content(&self) -> Content {
+        Content {
+            title: "Log in".to_owned(),
+            layout: Layout::Plain,
+            regions: vec![Region::new("login", &self.as_login())],
+            forms: &[],
+        }
     }
 }
 
@@ -60,15 +57,12 @@ pub struct ErrorPage<'a> {
 }
 
 impl Page for ErrorPage<'_> {
-    fn title(&self) -> String {
-        self.what.to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Plain
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![Region::new("error", &self.as_error())]
+    fn content(&self) -> Content {
+        Content {
+            title: self.what.to_owned(),
+            layout: Layout::Plain,
+            regions: vec![Region::new("error", &self.as_error())],
+            forms: &[],
+        }
     }
 }

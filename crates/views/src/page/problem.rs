@@ -7,7 +7,7 @@ use proto::v1::{
 
 use crate::convert::HasText;
 use crate::html::parts::{self, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::layout::{causes, group_by_key};
 use crate::text;
 
@@ -26,28 +26,21 @@ pub struct ProblemPage<'a> {
 }
 
 impl Page for ProblemPage<'_> {
-    fn title(&self) -> String {
-        format!("Problem {}", self.problem.number)
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::History))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("problem", &self.as_problem()),
-            Region::new("cause", &self.as_cause()),
-            Region::new("fix", &self.as_fix()),
-            Region::new("act", &self.as_act()),
-            Region::new("lines", &self.as_lines()),
-        ]
-    }
-
-    fn forms(&self) -> &'static [&'static str] {
-        match self.can_act() {
-            true => &["mute-form"],
-            false => &[],
+    fn content(&self) -> Content {
+        Content {
+            title: format!("Problem {}", self.problem.number),
+            layout: Layout::Full(Some(Tab::History)),
+            regions: vec![
+                Region::new("problem", &self.as_problem()),
+                Region::new("cause", &self.as_cause()),
+                Region::new("fix", &self.as_fix()),
+                Region::new("act", &self.as_act()),
+                Region::new("lines", &self.as_lines()),
+            ],
+            forms: match self.can_act() {
+                true => &["mute-form"],
+                false => &[],
+            },
         }
     }
 }

@@ -4,7 +4,7 @@ use askama::Template;
 use proto::v1::{FindThingsResponse, Thing, ThingKind};
 
 use crate::html::links::Links;
-use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::html::region::{Content, Layout, Page, PageContext, Region};
 
 #[derive(Debug, Template)]
 #[template(path = "search.html")]
@@ -15,16 +15,13 @@ pub struct SearchPage<'a> {
 }
 
 impl Page for SearchPage<'_> {
-    fn title(&self) -> String {
-        "Search".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(None)
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![Region::new("matches", self)]
+    fn content(&self) -> Content {
+        Content {
+            title: "Search".to_owned(),
+            layout: Layout::Full(None),
+            regions: vec![Region::new("matches", self)],
+            forms: &[],
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use facts::name::identity::Identity;
 use proto::v1::Receiver;
 
 use crate::html::parts::{self, Html, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
 use crate::layout::alerting;
 
 pub const MIN_PASSWORD_CHARS: usize = 12;
@@ -25,29 +25,22 @@ pub struct SettingsPage<'a> {
 }
 
 impl Page for SettingsPage<'_> {
-    fn title(&self) -> String {
-        "Settings".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Settings))
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("settings", &self.as_settings()),
-            Region::new("receivers", &self.as_receivers()),
-            Region::new("account", &self.as_account()),
-            Region::new("checks", &self.as_checks()),
-        ]
-    }
-
-    fn forms(&self) -> &'static [&'static str] {
-        match (self.can_test, self.has_password) {
-            (true, true) => &["test-receiver", "change-password"],
-            (true, false) => &["test-receiver"],
-            (false, true) => &["change-password"],
-            (false, false) => &[],
+    fn content(&self) -> Content {
+        Content {
+            title: "Settings".to_owned(),
+            layout: Layout::Full(Some(Tab::Settings)),
+            regions: vec![
+                Region::new("settings", &self.as_settings()),
+                Region::new("receivers", &self.as_receivers()),
+                Region::new("account", &self.as_account()),
+                Region::new("checks", &self.as_checks()),
+            ],
+            forms: match (self.can_test, self.has_password) {
+                (true, true) => &["test-receiver", "change-password"],
+                (true, false) => &["test-receiver"],
+                (false, true) => &["change-password"],
+                (false, false) => &[],
+            },
         }
     }
 }

@@ -11,7 +11,7 @@ use proto::v1::{Answer, ClusterStatus, GuestForecast, HistoryEntry, Problem};
 
 use crate::convert::HasText;
 use crate::html::parts::{self, Html, Symbol};
-use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::html::region::{Content, Layout, Page, PageContext, Region};
 use crate::html::{failure, links};
 use crate::layout::causes;
 use crate::layout::details::Details;
@@ -43,22 +43,19 @@ pub struct ElementPage<'a> {
 }
 
 impl Page for ElementPage<'_> {
-    fn title(&self) -> String {
-        self.details.name.clone()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(None)
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![
-            Region::new("health", &self.as_health()),
-            Region::new("answer", &self.as_answer()),
-            Region::new("lists", &self.as_lists()),
-            Region::new("past", &self.as_past()),
-            Region::new("history", &self.as_history()),
-        ]
+    fn content(&self) -> Content {
+        Content {
+            title: self.details.name.clone(),
+            layout: Layout::Full(None),
+            regions: vec![
+                Region::new("health", &self.as_health()),
+                Region::new("answer", &self.as_answer()),
+                Region::new("lists", &self.as_lists()),
+                Region::new("past", &self.as_past()),
+                Region::new("history", &self.as_history()),
+            ],
+            forms: &[],
+        }
     }
 }
 

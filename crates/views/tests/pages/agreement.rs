@@ -251,7 +251,8 @@ fn word_of_symbol(symbol: &str) -> &str {
 }
 
 fn html(page: &dyn Page) -> String {
-    page.regions()
+    page.content()
+        .regions
         .into_iter()
         .map(|region| region.html)
         .collect()

@@ -51,7 +51,8 @@ fn history(problems: &[v1::Problem], trends: &v1::GetTrendsResponse, range: &str
         trends,
         range: TrendRange::from_word(range),
     };
-    page.regions()
+    page.content()
+        .regions
         .into_iter()
         .map(|region| region.html)
         .collect()

@@ -67,7 +67,8 @@ impl Gallery<'_> {
                 _ => String::new(),
             },
         };
-        self.pages.push((address.to_owned(), frame.render(page)));
+        let html = frame.render(&page.content());
+        self.pages.push((address.to_owned(), html));
     }
 }
 
@@ -466,7 +467,7 @@ fn idle_cluster_sends_no_updates() {
             now,
             can_act: true,
         };
-        first_screen(sample, context, Mode::Live).regions()
+        first_screen(sample, context, Mode::Live).content().regions
     };
     for sample in captured::all().into_iter().chain([sample::all().remove(0)]) {
         assert_eq!(regions(&sample, 0), regions(&sample, 7), "{}", sample.name);

@@ -7,11 +7,11 @@ use std::path::Path;
 use judge::report::network::Overview;
 use judge::scene::Scene;
 use proto::v1::{self, State};
-use views::PageContext;
 use views::convert::IntoMessage;
 use views::html::frame::Frame;
 use views::html::links::Links;
 use views::page::network::NetworkPage;
+use views::{Page as _, PageContext};
 
 use crate::{checks, sample};
 
@@ -94,7 +94,7 @@ fn render(name: &str, network: &v1::GetNetworkResponse) -> String {
         token: "0123",
         live: "",
     };
-    let html = frame.render(&NetworkPage { context, network });
+    let html = frame.render(&NetworkPage { context, network }.content());
     checks::check(name, &html, BASE);
     let folder = format!("{}/pages{BASE}/network-{name}", env!("CARGO_TARGET_TMPDIR"));
     fs::create_dir_all(&folder).unwrap();

@@ -39,7 +39,9 @@ fn marks(site: &str, down: &[&str]) -> String {
         now: sample::now(),
         can_act: false,
     };
-    let regions = first_screen(&sample, context, Mode::Simulating(&chosen, Ok(&outcome))).regions();
+    let regions = first_screen(&sample, context, Mode::Simulating(&chosen, Ok(&outcome)))
+        .content()
+        .regions;
 
     let mut text = String::new();
     for row in regions[1].html.split("data-node=").skip(1) {
@@ -143,7 +145,7 @@ fn ranking(site: &str) -> String {
         now: sample::now(),
         can_act: false,
     };
-    let regions = first_screen(&sample, context, Mode::Live).regions();
+    let regions = first_screen(&sample, context, Mode::Live).content().regions;
     checks::words(&format!("<main>{}", regions[4].html))
 }
 

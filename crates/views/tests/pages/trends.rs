@@ -9,28 +9,12 @@ use views::html::assets;
 use views::html::frame::Frame;
 use views::html::links::Links;
 use views::page::trends::{TrendRange, region};
-use views::{Layout, Page, PageContext, Region};
+use views::{Content, Layout, PageContext};
 
 use crate::{checks, sample};
 
 const STEPS: u32 = 288;
 const BACKUP: std::ops::Range<u32> = 140..160;
-
-struct Alone(Region);
-
-impl Page for Alone {
-    fn title(&self) -> String {
-        "History".to_owned()
-    }
-
-    fn layout(&self) -> Layout {
-        Layout::Full(None)
-    }
-
-    fn regions(&self) -> Vec<Region> {
-        vec![self.0.clone()]
-    }
-}
 
 pub(crate) fn day(nodes: usize) -> v1::GetTrendsResponse {
     let at = |step: u32| sample::ago(i64::from(STEPS - step) * 300);
@@ -110,7 +94,12 @@ fn render(name: &str, trends: &v1::GetTrendsResponse) -> String {
     };
     let address = links.node("pve-01");
     let choice = Some((address.as_str(), TrendRange::from_word("")));
-    let html = frame.render(&Alone(region(context, trends, choice)));
+    let html = frame.render(&Content {
+        title: "History".to_owned(),
+        layout: Layout::Full(None),
+        regions: vec![region(context, trends, choice)],
+        forms: &[],
+    });
     checks::check(name, &html, &links.base);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pages");
     let assets = folder.join(name).join("assets");
