@@ -67,89 +67,63 @@ impl Change {
 /// a change.
 pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
-    let mut changes = match (before, after) {
-        (Fact::Bonds(before), Fact::Bonds(after)) => {
-            compare_readings(family, before, after, |before, after| {
-                bond::changes(before, after)
-            })
+    let key = family.key();
+    let whole = |sentence: String| vec![Change::new(family, key, sentence)];
+    let mut changes = match (before.without_value(), after.without_value()) {
+        (Reading::Known { .. }, Reading::Known { .. }) => {
+            value_changes(before, after).unwrap_or_default()
         }
-        (Fact::Links(before), Fact::Links(after)) => {
-            compare_readings(family, before, after, |before, after| {
-                link::changes(before, after)
-            })
-        }
-        (Fact::Bridges(before), Fact::Bridges(after)) => {
-            compare_readings(family, before, after, |before, after| {
-                bridge::changes(before, after)
-            })
-        }
-        (Fact::Corosync(before), Fact::Corosync(after)) => {
-            compare_readings(family, before, after, corosync::changes)
-        }
-        (Fact::Tasks(before), Fact::Tasks(after)) => {
-            compare_readings(family, before, after, task::changes)
-        }
-        (Fact::Power(before), Fact::Power(after)) => {
-            compare_readings(family, before, after, power::changes)
-        }
-        _ => generic_changes(before, after),
+        (Reading::NeverHeard, _) | (_, Reading::NeverHeard) => Vec::new(),
+        (Reading::Failed(was), Reading::Failed(is)) if is.repeats(&was) => Vec::new(),
+        (_, Reading::Failed(error)) => vec![Change::failed(family, &error)],
+        (Reading::Absent, Reading::Absent) => Vec::new(),
+        (_, Reading::Absent) => whole(format!("{key}: no longer present")),
+        (Reading::Failed(_), Reading::Known { .. }) => whole(format!("{key} can be read again")),
+        (Reading::Absent, Reading::Known { .. }) => whole(format!("{key}: now present")),
     };
 
     if changes.len() > MAX_CHANGES {
         let more = changes.len() - MAX_CHANGES;
         changes.truncate(MAX_CHANGES);
-        let sentence = format!("{} more changes of {} at once", more, family.key());
-        changes.push(Change::new(family, family.key(), sentence));
+        changes.extend(whole(format!("{more} more changes of {key} at once")));
     }
     changes
 }
 
-/// Compares the states of two readings. If both are known, `known` compares their values.
-fn compare_readings<T: PartialEq>(
-    family: Family,
-    before: &Reading<T>,
-    after: &Reading<T>,
-    known: impl FnOnce(&T, &T) -> Vec<Change>,
-) -> Vec<Change> {
-    let key = family.key();
-    let whole = |sentence: String| vec![Change::new(family, key, sentence)];
-    match (before, after) {
-        (Reading::Known { value: was, .. }, Reading::Known { value: is, .. }) => known(was, is),
-        (Reading::NeverHeard, _) | (_, Reading::NeverHeard) => Vec::new(),
-        (Reading::Failed(was), Reading::Failed(is)) if is.repeats(was) => Vec::new(),
-        (_, Reading::Failed(error)) => vec![Change::failed(family, error)],
-        (Reading::Absent, Reading::Absent) => Vec::new(),
-        (_, Reading::Absent) => whole(format!("{key}: no longer present")),
-        (Reading::Failed(_), Reading::Known { .. }) => whole(format!("{key} can be read again")),
-        (Reading::Absent, Reading::Known { .. }) => whole(format!("{key}: now present")),
-    }
+/// Compares the values of two known readings.
+fn value_changes(before: &Fact, after: &Fact) -> Option<Vec<Change>> {
+    Some(match (before, after) {
+        (Fact::Bonds(was), Fact::Bonds(is)) => bond::changes(was.known()?, is.known()?),
+        (Fact::Links(was), Fact::Links(is)) => link::changes(was.known()?, is.known()?),
+        (Fact::Bridges(was), Fact::Bridges(is)) => bridge::changes(was.known()?, is.known()?),
+        (Fact::Corosync(was), Fact::Corosync(is)) => corosync::changes(was.known()?, is.known()?),
+        (Fact::Tasks(was), Fact::Tasks(is)) => task::changes(was.known()?, is.known()?),
+        (Fact::Power(was), Fact::Power(is)) => power::changes(was.known()?, is.known()?),
+        _ => vec![generic_change(before, after)?],
+    })
 }
 
 /// Compares facts that have no dedicated module, and describes any change with the generic sentence
 /// from [`generic_sentence`].
-fn generic_changes(before: &Fact, after: &Fact) -> Vec<Change> {
+fn generic_change(before: &Fact, after: &Fact) -> Option<Change> {
     let family = after.family();
-    let Some(sentence) =
-        generic_sentence(family).filter(|_| before.has_same_value(after) != Some(true))
-    else {
-        let (before, after) = (before.without_value(), after.without_value());
-        return compare_readings(family, &before, &after, |(), ()| Vec::new());
-    };
+    let sentence = generic_sentence(family)?;
+    if before.has_same_value(after) == Some(true) {
+        return None;
+    }
 
     // Remove fluctuating values first, so that they cannot affect a list that is compared as one
     // value.
-    let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
-    compare_readings(family, &facts(before), &facts(after), |before, after| {
-        let mut found = value::differences(before, after);
-        // The result of the start check also changes with other files, and with DNS.
-        found.retain(|difference| family != Family::CorosyncConf || !difference.is_below("start"));
-        // This part changes when the files are applied.
-        found.retain(|difference| !difference.is_below("current.last_applied"));
-        if found.is_empty() {
-            return Vec::new();
-        }
-        vec![Change::new(family, family.key(), sentence).with_differences(found)]
-    })
+    let facts = |fact: &Fact| Some(measure::without(family, fact.to_json().known()?));
+    let mut found = value::differences(&facts(before)?, &facts(after)?);
+    // The result of the start check also changes with other files, and with DNS.
+    found.retain(|difference| family != Family::CorosyncConf || !difference.is_below("start"));
+    // This part changes when the files are applied.
+    found.retain(|difference| !difference.is_below("current.last_applied"));
+    if found.is_empty() {
+        return None;
+    }
+    Some(Change::new(family, family.key(), sentence).with_differences(found))
 }
 
 /// Returns the generic sentence for a change in this kind of fact. Returns `None` for kinds whose
