@@ -1,74 +1,57 @@
 //! Describes changes of bonds and their ports.
 
+use crate::change::item::Item;
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::{join_clauses, value_change_clause};
-use crate::change::{Change, differences};
+use crate::change::sentence::value_change_clause;
 use crate::name::hardware_address::HardwareAddress;
 use crate::network::bond::{Bond, BondPort, MiiStatus};
 use crate::report::Family;
 use crate::text::counted;
 
-pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
-    let mut changes = Vec::new();
-    for pair in pair_by_key(before, after, |bond| &bond.name) {
-        match pair {
-            ItemChange::Came(bond) => {
-                changes.push(bond_change(bond, format!("{} is new", bond.name)))
-            }
-            ItemChange::Went(bond) => {
-                changes.push(bond_change(bond, format!("{} is gone", bond.name)))
-            }
-            ItemChange::Stayed(was, is) if was != is => changes.extend(describe_change(was, is)),
-            ItemChange::Stayed(..) => {}
+impl Item for Bond {
+    const FAMILY: Family = Family::Bonds;
+
+    fn name(&self) -> &str {
+        self.name.as_str()
+    }
+
+    fn clauses(was: &Self, is: &Self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        if was.mii_status != is.mii_status {
+            clauses.push(match is.mii_status {
+                Some(MiiStatus::Up) => "is up".to_owned(),
+                Some(MiiStatus::Down) => "is down: no port carries traffic".to_owned(),
+                Some(ref status) => format!("status is {status}"),
+                None => "status is unknown".to_owned(),
+            });
         }
-    }
-    changes
-}
 
-fn bond_change(bond: &Bond, sentence: String) -> Change {
-    Change::new(Family::Bonds, bond.name.as_str(), sentence)
-}
-
-/// Describes how one bond and its ports changed, or returns `None` if nothing is worth reporting.
-fn describe_change(was: &Bond, is: &Bond) -> Option<Change> {
-    let found = differences(was, is, &[]);
-    let mut clauses = Vec::new();
-    if was.mii_status != is.mii_status {
-        clauses.push(match is.mii_status {
-            Some(MiiStatus::Up) => "is up".to_owned(),
-            Some(MiiStatus::Down) => "is down: no port carries traffic".to_owned(),
-            Some(ref status) => format!("status is {status}"),
-            None => "status is unknown".to_owned(),
-        });
-    }
-
-    for pair in pair_by_key(&was.slaves, &is.slaves, |port| &port.name) {
-        match pair {
-            ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
-            ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
-            ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
+        for pair in pair_by_key(&was.slaves, &is.slaves, |port| &port.name) {
+            match pair {
+                ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
+                ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
+                ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
+            }
         }
-    }
-    if !clauses.is_empty() {
-        clauses.push(ports_up_clause(is));
-    }
+        if !clauses.is_empty() {
+            clauses.push(ports_up_clause(is));
+        }
 
-    if was.active_slave != is.active_slave {
-        clauses.push(match &is.active_slave {
-            Some(port) => format!("{port} is the active port"),
-            None => "no port is active".to_owned(),
-        });
+        if was.active_slave != is.active_slave {
+            clauses.push(match &is.active_slave {
+                Some(port) => format!("{port} is the active port"),
+                None => "no port is active".to_owned(),
+            });
+        }
+        if was.partner_mac != is.partner_mac {
+            clauses.push(partner_clause(
+                "the bond",
+                was.partner_mac.as_ref(),
+                is.partner_mac.as_ref(),
+            ));
+        }
+        clauses
     }
-    if was.partner_mac != is.partner_mac {
-        clauses.push(partner_clause(
-            "the bond",
-            was.partner_mac.as_ref(),
-            is.partner_mac.as_ref(),
-        ));
-    }
-
-    let sentence = join_clauses(is.name.as_str(), &clauses)?;
-    Some(Change::new(Family::Bonds, is.name.as_str(), sentence).with_differences(found))
 }
 
 /// Returns one phrase for each change of a bond port, such as `port eno1 is down`.

@@ -2,77 +2,49 @@
 
 use std::collections::BTreeSet;
 
+use crate::change::item::Item;
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::{join_clauses, value_change_clause};
-use crate::change::{Change, differences};
+use crate::change::sentence::value_change_clause;
 use crate::network::bridge::{Bridge, BridgePort, VlanRange};
 use crate::report::Family;
 
-/// Fields to ignore: learnt addresses change with the traffic.
-const LEFT_OUT: &[&str] = &["seen"];
+impl Item for Bridge {
+    const FAMILY: Family = Family::Bridges;
+    /// Learnt addresses change with the traffic.
+    const LEFT_OUT: &[&str] = &["seen"];
 
-pub(super) fn changes(before: &[Bridge], after: &[Bridge]) -> Vec<Change> {
-    let mut changes = Vec::new();
-    for pair in pair_by_key(before, after, |bridge| &bridge.name) {
-        match pair {
-            ItemChange::Came(bridge) => changes.push(bridge_change(bridge, "is new")),
-            ItemChange::Went(bridge) => changes.push(bridge_change(bridge, "is gone")),
-            ItemChange::Stayed(was, is) => changes.extend(describe_change(was, is)),
+    fn name(&self) -> &str {
+        let name = self.name.as_ref();
+        name.map_or("ports without a known bridge", |name| name.as_str())
+    }
+
+    fn clauses(was: &Self, is: &Self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        match (was.vlan_filtering, is.vlan_filtering) {
+            (Some(true), Some(false)) => clauses.push("is not VLAN-aware any more".to_owned()),
+            (Some(false), Some(true)) => clauses.push("is VLAN-aware".to_owned()),
+            _ => {}
         }
-    }
-    changes
-}
-
-fn display_name(bridge: &Bridge) -> &str {
-    bridge
-        .name
-        .as_ref()
-        .map_or("ports without a known bridge", |name| name.as_str())
-}
-
-/// Creates a change whose sentence is the bridge's name followed by `what`, such as `is new`.
-fn bridge_change(bridge: &Bridge, what: &str) -> Change {
-    let sentence = format!("{} {what}", display_name(bridge));
-    Change::new(Family::Bridges, display_name(bridge), sentence)
-}
-
-/// Describes how one bridge and its ports changed, or returns `None` if nothing is worth reporting.
-fn describe_change(was: &Bridge, is: &Bridge) -> Option<Change> {
-    if was == is {
-        return None;
-    }
-    let found = differences(was, is, LEFT_OUT);
-    if found.is_empty() {
-        return None;
-    }
-
-    let mut clauses = Vec::new();
-    match (was.vlan_filtering, is.vlan_filtering) {
-        (Some(true), Some(false)) => clauses.push("is not VLAN-aware any more".to_owned()),
-        (Some(false), Some(true)) => clauses.push("is VLAN-aware".to_owned()),
-        _ => {}
-    }
-    clauses.extend(vlan_clauses(
-        "the bridge itself",
-        was.vlans.as_deref(),
-        is.vlans.as_deref(),
-    ));
-    for pair in pair_by_key(&was.ports, &is.ports, |port| &port.name) {
-        match pair {
-            ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
-            ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
-            ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
+        clauses.extend(vlan_clauses(
+            "the bridge itself",
+            was.vlans.as_deref(),
+            is.vlans.as_deref(),
+        ));
+        for pair in pair_by_key(&was.ports, &is.ports, |port| &port.name) {
+            match pair {
+                ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
+                ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
+                ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
+            }
         }
+        clauses.extend(value_change_clause(
+            "state",
+            "",
+            was.operstate.as_ref(),
+            is.operstate.as_ref(),
+        ));
+        clauses
     }
-    clauses.extend(value_change_clause(
-        "state",
-        "",
-        was.operstate.as_ref(),
-        is.operstate.as_ref(),
-    ));
-
-    let sentence = join_clauses(display_name(is), &clauses)?;
-    Some(Change::new(Family::Bridges, display_name(is), sentence).with_differences(found))
 }
 
 /// Returns one phrase for each change of a bridge port's VLANs or state.

@@ -39,17 +39,12 @@ fn change_of(
     found: &[Difference],
     paths: &[&str],
 ) -> Option<Change> {
-    if clauses.is_empty() {
-        return None;
-    }
-
     let own = found
         .iter()
         .filter(|difference| paths.iter().any(|path| difference.is_below(path)))
         .cloned()
         .collect();
-    let sentence = format!("{subject}: {}", clauses.join("; "));
-    Some(Change::new(Family::Corosync, subject, sentence).with_differences(own))
+    Change::of_clauses(Family::Corosync, subject, clauses, own)
 }
 
 const MEMBERSHIP: &[&str] = &["members", "ring_id"];

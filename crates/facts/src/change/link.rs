@@ -1,59 +1,16 @@
 //! Describes changes of network interfaces. Bonding state is covered by the `bond` module.
 
+use crate::change::Change;
+use crate::change::item::{self, Item};
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::{join_clauses, value_change_clause};
-use crate::change::{Change, differences};
+use crate::change::sentence::value_change_clause;
 use crate::network::link::{Address, Link, Statistics};
 use crate::report::Family;
 use crate::text::counted;
 
-/// Fields that the comparison ignores, because they are reported as changes of the bond.
-const LEFT_OUT: &[&str] = &["bond", "bond_port"];
-
 pub(super) fn changes(before: &[Link], after: &[Link]) -> Vec<Change> {
-    let mut changes = Vec::new();
-    for pair in pair_by_key(before, after, |link| &link.name) {
-        match pair {
-            ItemChange::Came(link) => changes.push(link_change(link, describe_new(link))),
-            ItemChange::Went(link) => {
-                changes.push(link_change(link, format!("{} is gone", link.name)))
-            }
-            ItemChange::Stayed(was, is) => changes.extend(describe_change(was, is)),
-        }
-    }
-    changes
-}
-
-fn link_change(link: &Link, sentence: String) -> Change {
-    Change::new(Family::Links, link.name.as_str(), sentence)
-}
-
-fn describe_new(link: &Link) -> String {
-    let kind = link.kind.as_deref().unwrap_or("interface");
-    let state = match (link.admin_up, link.carrier) {
-        (Some(false), _) => ", set down",
-        (_, Some(true)) => ", with carrier",
-        (_, Some(false)) => ", without carrier",
-        _ => "",
-    };
-    format!("{} is new ({kind}{state})", link.name)
-}
-
-/// Describes how one interface changed, or returns `None` if nothing is worth reporting.
-fn describe_change(was: &Link, is: &Link) -> Option<Change> {
-    let (was, is) = (without_counters(was), without_counters(is));
-    if was == is {
-        return None;
-    }
-
-    let found = differences(&was, &is, LEFT_OUT);
-    if found.is_empty() {
-        return None;
-    }
-
-    let name = is.name.as_str();
-    let sentence = join_clauses(name, &link_clauses(&was, &is))?;
-    Some(Change::new(Family::Links, name, sentence).with_differences(found))
+    let steady = |links: &[Link]| Vec::from_iter(links.iter().map(without_counters));
+    item::changes(&steady(before), &steady(after))
 }
 
 /// Clears the counters, which grow all the time. Only the number of carrier changes is kept.
@@ -66,64 +23,84 @@ fn without_counters(link: &Link) -> Link {
     link
 }
 
-/// Returns one phrase for each change of an interface, such as `lost its carrier`.
-fn link_clauses(was: &Link, is: &Link) -> Vec<String> {
-    let mut clauses = Vec::new();
-    match (was.admin_up, is.admin_up) {
-        (Some(true), Some(false)) => clauses.push("was set down".to_owned()),
-        (Some(false), Some(true)) => clauses.push("was set up".to_owned()),
-        _ => {}
+impl Item for Link {
+    const FAMILY: Family = Family::Links;
+    /// These are reported as changes of the bond.
+    const LEFT_OUT: &[&str] = &["bond", "bond_port"];
+
+    fn name(&self) -> &str {
+        self.name.as_str()
     }
 
-    match (was.carrier, is.carrier) {
-        (Some(true), Some(false)) => clauses.push("lost its carrier".to_owned()),
-        (Some(false) | None, Some(true)) => clauses.push("has carrier".to_owned()),
-        (Some(true), None) if is.admin_up != Some(false) => {
-            clauses.push("its carrier is unknown".to_owned());
+    fn describe_new(&self) -> String {
+        let kind = self.kind.as_deref().unwrap_or("interface");
+        let state = match (self.admin_up, self.carrier) {
+            (Some(false), _) => ", set down",
+            (_, Some(true)) => ", with carrier",
+            (_, Some(false)) => ", without carrier",
+            _ => "",
+        };
+        format!("{} is new ({kind}{state})", self.name)
+    }
+
+    fn clauses(was: &Self, is: &Self) -> Vec<String> {
+        let mut clauses = Vec::new();
+        match (was.admin_up, is.admin_up) {
+            (Some(true), Some(false)) => clauses.push("was set down".to_owned()),
+            (Some(false), Some(true)) => clauses.push("was set up".to_owned()),
+            _ => {}
         }
-        (same, other) if same == other => clauses.extend(flap_clause(was, is)),
-        _ => {}
-    }
 
-    clauses.extend(speed_or_duplex_clause(
-        "speed",
-        " Mbit/s",
-        was.speed_mbps.as_ref(),
-        is.speed_mbps.as_ref(),
-    ));
-    clauses.extend(speed_or_duplex_clause(
-        "duplex",
-        "",
-        was.duplex.as_ref(),
-        is.duplex.as_ref(),
-    ));
-    clauses.extend(value_change_clause(
-        "MTU",
-        " bytes",
-        was.mtu_bytes.as_ref(),
-        is.mtu_bytes.as_ref(),
-    ));
-    clauses.extend(master_clause(was, is));
-    clauses.extend(address_clauses(was, is));
-    clauses.extend(value_change_clause(
-        "MAC address",
-        "",
-        was.mac.as_ref(),
-        is.mac.as_ref(),
-    ));
-    if let (Some(was), Some(is)) = (&was.bridge_port, &is.bridge_port) {
-        clauses.extend(value_change_clause("bridge port", "", Some(was), Some(is)));
-    }
+        match (was.carrier, is.carrier) {
+            (Some(true), Some(false)) => clauses.push("lost its carrier".to_owned()),
+            (Some(false) | None, Some(true)) => clauses.push("has carrier".to_owned()),
+            (Some(true), None) if is.admin_up != Some(false) => {
+                clauses.push("its carrier is unknown".to_owned());
+            }
+            (same, other) if same == other => clauses.extend(flap_clause(was, is)),
+            _ => {}
+        }
 
-    if clauses.is_empty() {
-        clauses.extend(value_change_clause(
-            "state",
-            "",
-            was.operstate.as_ref(),
-            is.operstate.as_ref(),
+        clauses.extend(speed_or_duplex_clause(
+            "speed",
+            " Mbit/s",
+            was.speed_mbps.as_ref(),
+            is.speed_mbps.as_ref(),
         ));
+        clauses.extend(speed_or_duplex_clause(
+            "duplex",
+            "",
+            was.duplex.as_ref(),
+            is.duplex.as_ref(),
+        ));
+        clauses.extend(value_change_clause(
+            "MTU",
+            " bytes",
+            was.mtu_bytes.as_ref(),
+            is.mtu_bytes.as_ref(),
+        ));
+        clauses.extend(master_clause(was, is));
+        clauses.extend(address_clauses(was, is));
+        clauses.extend(value_change_clause(
+            "MAC address",
+            "",
+            was.mac.as_ref(),
+            is.mac.as_ref(),
+        ));
+        if let (Some(was), Some(is)) = (&was.bridge_port, &is.bridge_port) {
+            clauses.extend(value_change_clause("bridge port", "", Some(was), Some(is)));
+        }
+
+        if clauses.is_empty() {
+            clauses.extend(value_change_clause(
+                "state",
+                "",
+                was.operstate.as_ref(),
+                is.operstate.as_ref(),
+            ));
+        }
+        clauses
     }
-    clauses
 }
 
 /// Describes a change of speed or duplex. A value that disappears is not reported, because that

@@ -8,6 +8,7 @@ mod bond;
 mod bridge;
 mod corosync;
 mod counterparts;
+mod item;
 mod link;
 mod pair;
 mod power;
@@ -57,6 +58,17 @@ impl Change {
         Self::new(family, family.key(), sentence)
     }
 
+    /// Joins the clauses about one subject into a sentence. Returns `None` if there are none.
+    fn of_clauses(
+        family: Family,
+        subject: &str,
+        clauses: &[String],
+        found: Vec<Difference>,
+    ) -> Option<Self> {
+        let sentence = format!("{subject}: {}", clauses.join("; "));
+        (!clauses.is_empty()).then(|| Self::new(family, subject, sentence).with_differences(found))
+    }
+
     fn with_differences(mut self, changes: Vec<Difference>) -> Self {
         self.changes = changes;
         self
@@ -93,9 +105,9 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
 /// Compares the values of two known readings.
 fn value_changes(before: &Fact, after: &Fact) -> Option<Vec<Change>> {
     Some(match (before, after) {
-        (Fact::Bonds(was), Fact::Bonds(is)) => bond::changes(was.known()?, is.known()?),
+        (Fact::Bonds(was), Fact::Bonds(is)) => item::changes(was.known()?, is.known()?),
         (Fact::Links(was), Fact::Links(is)) => link::changes(was.known()?, is.known()?),
-        (Fact::Bridges(was), Fact::Bridges(is)) => bridge::changes(was.known()?, is.known()?),
+        (Fact::Bridges(was), Fact::Bridges(is)) => item::changes(was.known()?, is.known()?),
         (Fact::Corosync(was), Fact::Corosync(is)) => corosync::changes(was.known()?, is.known()?),
         (Fact::Tasks(was), Fact::Tasks(is)) => task::changes(was.known()?, is.known()?),
         (Fact::Power(was), Fact::Power(is)) => power::changes(was.known()?, is.known()?),

@@ -23,8 +23,3 @@ pub(super) fn value_change_clause<T: PartialEq + Display>(
         describe(before)
     ))
 }
-
-/// Joins the clauses about one subject into a sentence. Returns `None` if there are none.
-pub(super) fn join_clauses(subject: &str, clauses: &[String]) -> Option<String> {
-    (!clauses.is_empty()).then(|| format!("{subject}: {}", clauses.join("; ")))
-}
