@@ -2,7 +2,7 @@
 
 use crate::change::item::Item;
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::value_change_clause;
+use crate::change::sentence::value_clause;
 use crate::name::hardware_address::HardwareAddress;
 use crate::network::bond::{Bond, BondPort, MiiStatus};
 use crate::report::Family;
@@ -43,13 +43,11 @@ impl Item for Bond {
                 None => "no port is active".to_owned(),
             });
         }
-        if was.partner_mac != is.partner_mac {
-            clauses.push(partner_clause(
-                "the bond",
-                was.partner_mac.as_ref(),
-                is.partner_mac.as_ref(),
-            ));
-        }
+        clauses.extend(partner_clause(
+            "the bond",
+            &was.partner_mac,
+            &is.partner_mac,
+        ));
         clauses
     }
 }
@@ -68,62 +66,36 @@ fn port_clauses(was: &BondPort, is: &BondPort) -> Vec<String> {
     {
         clauses.push(format!("{name} went down and came back"));
     }
-    if was.partner_mac != is.partner_mac {
-        clauses.push(partner_clause(
-            &name,
-            was.partner_mac.as_ref(),
-            is.partner_mac.as_ref(),
-        ));
-    }
+    clauses.extend(partner_clause(&name, &was.partner_mac, &is.partner_mac));
 
-    let of_port = |what: &str| format!("{name}: {what}");
-    clauses.extend(value_change_clause(
-        &of_port("speed"),
-        " Mbit/s",
-        was.speed_mbps.as_ref(),
-        is.speed_mbps.as_ref(),
-    ));
-    clauses.extend(value_change_clause(
-        &of_port("duplex"),
-        "",
-        was.duplex.as_ref(),
-        is.duplex.as_ref(),
-    ));
-    clauses.extend(value_change_clause(
-        &of_port("aggregator"),
-        "",
-        was.aggregator_id.as_ref(),
-        is.aggregator_id.as_ref(),
-    ));
-    clauses.extend(value_change_clause(
-        &of_port("actor churn"),
-        "",
-        was.actor_churn.as_ref(),
-        is.actor_churn.as_ref(),
-    ));
-    clauses.extend(value_change_clause(
-        &of_port("partner churn"),
-        "",
-        was.partner_churn.as_ref(),
-        is.partner_churn.as_ref(),
-    ));
+    let values = [
+        value_clause("speed", " Mbit/s", &was.speed_mbps, &is.speed_mbps),
+        value_clause("duplex", "", &was.duplex, &is.duplex),
+        value_clause("aggregator", "", &was.aggregator_id, &is.aggregator_id),
+        value_clause("actor churn", "", &was.actor_churn, &is.actor_churn),
+        value_clause("partner churn", "", &was.partner_churn, &is.partner_churn),
+    ];
+    for clause in values.into_iter().flatten() {
+        clauses.push(format!("{name}: {clause}"));
+    }
     clauses
 }
 
 /// Describes a change of LACP partner. The kernel prints an all-zero address if none answers.
 fn partner_clause(
     who: &str,
-    was: Option<&HardwareAddress>,
-    is: Option<&HardwareAddress>,
-) -> String {
-    match (was, is) {
+    was: &Option<HardwareAddress>,
+    is: &Option<HardwareAddress>,
+) -> Option<String> {
+    Some(match (was, is) {
+        _ if was == is => return None,
         (_, None) => format!("the LACP partner of {who} is unknown"),
-        (_, Some(is)) if is.is_zero() => match was.filter(|was| !was.is_zero()) {
-            Some(was) => format!("{who} hears no LACP partner any more (it was {was})"),
-            None => format!("{who} hears no LACP partner"),
-        },
-        (_, Some(is)) => format!("{who} hears LACP partner {is}"),
-    }
+        (_, Some(is)) if !is.is_zero() => format!("{who} hears LACP partner {is}"),
+        (Some(was), _) if !was.is_zero() => {
+            format!("{who} hears no LACP partner any more (it was {was})")
+        }
+        _ => format!("{who} hears no LACP partner"),
+    })
 }
 
 fn ports_up_clause(bond: &Bond) -> String {

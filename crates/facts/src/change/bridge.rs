@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::change::item::Item;
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::value_change_clause;
+use crate::change::sentence::value_clause;
 use crate::network::bridge::{Bridge, BridgePort, VlanRange};
 use crate::report::Family;
 
@@ -37,12 +37,7 @@ impl Item for Bridge {
                 ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
             }
         }
-        clauses.extend(value_change_clause(
-            "state",
-            "",
-            was.operstate.as_ref(),
-            is.operstate.as_ref(),
-        ));
+        clauses.extend(value_clause("state", "", &was.operstate, &is.operstate));
         clauses
     }
 }
@@ -51,12 +46,7 @@ impl Item for Bridge {
 fn port_clauses(was: &BridgePort, is: &BridgePort) -> Vec<String> {
     let name = format!("port {}", is.name);
     let mut clauses = vlan_clauses(&name, was.vlans.as_deref(), is.vlans.as_deref());
-    clauses.extend(value_change_clause(
-        &name,
-        "",
-        was.state.as_ref(),
-        is.state.as_ref(),
-    ));
+    clauses.extend(value_clause(&name, "", &was.state, &is.state));
     clauses
 }
 

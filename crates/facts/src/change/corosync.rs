@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::value_change_clause;
+use crate::change::sentence::value_clause;
 use crate::change::{Change, Difference, differences};
 use crate::corosync::{Corosync, LinkPeer, LinkStatus, Member};
 use crate::report::Family;
@@ -68,16 +68,10 @@ fn membership_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
         match pair {
             ItemChange::Came(member) => clauses.push(format!("{} joined", member_label(member))),
             ItemChange::Went(member) => clauses.push(format!("{} left", member_label(member))),
-            ItemChange::Stayed(was, is) if was.votes != is.votes => {
+            ItemChange::Stayed(was, is) => {
                 let what = format!("votes of {}", member_label(is));
-                clauses.extend(value_change_clause(
-                    &what,
-                    "",
-                    was.votes.as_ref(),
-                    is.votes.as_ref(),
-                ));
+                clauses.extend(value_clause(&what, "", &was.votes, &is.votes));
             }
-            ItemChange::Stayed(..) => {}
         }
     }
     if !clauses.is_empty() {
@@ -123,14 +117,14 @@ fn quorum_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     }
 
     if before.qdevice != after.qdevice {
-        let what = value_change_clause("qdevice", "", qdevice_flags(before), qdevice_flags(after));
+        let what = value_clause("qdevice", "", &qdevice_flags(before), &qdevice_flags(after));
         clauses.push(what.unwrap_or_else(|| "the qdevice's votes changed".to_owned()));
     }
 
-    if clauses.is_empty() && before.flags != after.flags {
+    if clauses.is_empty() {
         let was = before.flags.as_ref().map(|flags| flags.join(" "));
         let is = after.flags.as_ref().map(|flags| flags.join(" "));
-        clauses.extend(value_change_clause("flags", "", was.as_ref(), is.as_ref()));
+        clauses.extend(value_clause("flags", "", &was, &is));
     }
     clauses
 }
@@ -172,24 +166,14 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
     let mut clauses = Vec::new();
     for pair in pair_by_key(peers_then, peers_now, |peer| peer.node_id) {
         if let ItemChange::Stayed(then, now) = pair
-            && let Some(clause) = value_change_clause(
-                "MTU",
-                " bytes",
-                then.mtu_bytes.as_ref(),
-                now.mtu_bytes.as_ref(),
-            )
+            && let Some(clause) = value_clause("MTU", " bytes", &then.mtu_bytes, &now.mtu_bytes)
         {
             clauses.push(format!("to {}: {clause}", peer_label(now, names)));
         }
     }
 
     clauses.extend(connection_clauses(peers_then, peers_now, names));
-    clauses.extend(value_change_clause(
-        "address",
-        "",
-        was.address.as_ref(),
-        is.address.as_ref(),
-    ));
+    clauses.extend(value_clause("address", "", &was.address, &is.address));
     clauses
 }
 

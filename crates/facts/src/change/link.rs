@@ -3,7 +3,7 @@
 use crate::change::Change;
 use crate::change::item::{self, Item};
 use crate::change::pair::{ItemChange, pair_by_key};
-use crate::change::sentence::value_change_clause;
+use crate::change::sentence::value_clause;
 use crate::network::link::{Address, Link, Statistics};
 use crate::report::Family;
 use crate::text::counted;
@@ -61,43 +61,21 @@ impl Item for Link {
             _ => {}
         }
 
-        clauses.extend(speed_or_duplex_clause(
-            "speed",
-            " Mbit/s",
-            was.speed_mbps.as_ref(),
-            is.speed_mbps.as_ref(),
-        ));
-        clauses.extend(speed_or_duplex_clause(
-            "duplex",
-            "",
-            was.duplex.as_ref(),
-            is.duplex.as_ref(),
-        ));
-        clauses.extend(value_change_clause(
-            "MTU",
-            " bytes",
-            was.mtu_bytes.as_ref(),
-            is.mtu_bytes.as_ref(),
-        ));
-        clauses.extend(master_clause(was, is));
+        let values = [
+            speed_or_duplex_clause("speed", " Mbit/s", &was.speed_mbps, &is.speed_mbps),
+            speed_or_duplex_clause("duplex", "", &was.duplex, &is.duplex),
+            value_clause("MTU", " bytes", &was.mtu_bytes, &is.mtu_bytes),
+            master_clause(was, is),
+        ];
+        clauses.extend(values.into_iter().flatten());
         clauses.extend(address_clauses(was, is));
-        clauses.extend(value_change_clause(
-            "MAC address",
-            "",
-            was.mac.as_ref(),
-            is.mac.as_ref(),
-        ));
+        clauses.extend(value_clause("MAC address", "", &was.mac, &is.mac));
         if let (Some(was), Some(is)) = (&was.bridge_port, &is.bridge_port) {
-            clauses.extend(value_change_clause("bridge port", "", Some(was), Some(is)));
+            clauses.extend(value_clause("bridge port", "", &Some(was), &Some(is)));
         }
 
         if clauses.is_empty() {
-            clauses.extend(value_change_clause(
-                "state",
-                "",
-                was.operstate.as_ref(),
-                is.operstate.as_ref(),
-            ));
+            clauses.extend(value_clause("state", "", &was.operstate, &is.operstate));
         }
         clauses
     }
@@ -108,11 +86,11 @@ impl Item for Link {
 fn speed_or_duplex_clause<T: PartialEq + std::fmt::Display>(
     what: &str,
     unit: &str,
-    was: Option<&T>,
-    is: Option<&T>,
+    was: &Option<T>,
+    is: &Option<T>,
 ) -> Option<String> {
     match (was, is) {
-        (Some(_), Some(_)) => value_change_clause(what, unit, was, is),
+        (Some(_), Some(_)) => value_clause(what, unit, was, is),
         (None, Some(is)) => Some(format!("{what} is {is}{unit}")),
         (_, None) => None,
     }
@@ -127,10 +105,9 @@ fn flap_clause(was: &Link, is: &Link) -> Option<String> {
         return None;
     }
 
-    let times = usize::try_from(after - before).ok()?;
     Some(format!(
         "its carrier changed {} between two readings, and is now as before",
-        counted(times, "time")
+        counted(after - before, "time")
     ))
 }
 
