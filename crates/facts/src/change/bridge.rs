@@ -83,30 +83,16 @@ const MAX_RANGES: usize = 6;
 
 /// Formats VLAN ids as text with ranges, such as `VLAN 30` or `VLANs 2-4, 7`.
 fn format_vlan_ranges(ids: &[u16]) -> String {
-    let mut runs: Vec<(u16, u16)> = Vec::new();
-    for &id in ids {
-        match runs.last_mut() {
-            Some((_, last)) if *last + 1 == id => *last = id,
-            _ => runs.push((id, id)),
+    let mut runs = ids.chunk_by(|id, next| id + 1 == *next);
+    let mut named = Vec::new();
+    for run in runs.by_ref().take(MAX_RANGES) {
+        match run {
+            [first, .., last] => named.push(format!("{first}-{last}")),
+            single => named.extend(single.iter().map(u16::to_string)),
         }
     }
 
-    let named: Vec<String> = runs
-        .iter()
-        .take(MAX_RANGES)
-        .map(|(first, last)| {
-            if first == last {
-                first.to_string()
-            } else {
-                format!("{first}-{last}")
-            }
-        })
-        .collect();
-    let more = if runs.len() > MAX_RANGES {
-        " and more"
-    } else {
-        ""
-    };
+    let more = runs.next().map_or("", |_| " and more");
     let word = if ids.len() == 1 { "VLAN" } else { "VLANs" };
     format!("{word} {}{more}", named.join(", "))
 }

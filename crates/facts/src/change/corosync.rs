@@ -7,14 +7,12 @@ use crate::change::pair::{ItemChange, pair_by_key};
 use crate::change::sentence::value_clause;
 use crate::change::{Change, Difference, differences};
 use crate::corosync::{Corosync, LinkPeer, LinkStatus, Member};
+use crate::name::LinkNumber;
 use crate::report::Family;
-
-/// Fields that the comparison ignores, because they fluctuate or repeat another field.
-const LEFT_OUT: &[&str] = &["not_members"];
 
 /// Returns at most one change each for the membership, the quorum and every link.
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
-    let found = differences(before, after, LEFT_OUT);
+    let found = differences(before, after, &[]);
     let mut changes = Vec::new();
 
     let membership = membership_clauses(before, after);
@@ -138,21 +136,18 @@ fn qdevice_flags(corosync: &Corosync) -> Option<&String> {
 }
 
 /// Describes, per link, which peers were lost or reconnected.
-fn clauses_by_link(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
+fn clauses_by_link(before: &Corosync, after: &Corosync) -> BTreeMap<LinkNumber, Vec<String>> {
     let (Some(was), Some(is)) = (&before.links, &after.links) else {
         return BTreeMap::new();
     };
     let names = node_labels_by_id(after);
     let mut by_link = BTreeMap::new();
-    for pair in pair_by_key(was, is, |link| link.link.to_string()) {
-        let (number, clauses) = match pair {
-            ItemChange::Came(link) => (&link.link, vec!["is new".to_owned()]),
-            ItemChange::Went(link) => (&link.link, vec!["is gone".to_owned()]),
-            ItemChange::Stayed(was, is) => (&is.link, link_clauses(was, is, &names)),
+    for pair in pair_by_key(was, is, |link| link.link) {
+        match pair {
+            ItemChange::Came(link) => by_link.insert(link.link, vec!["is new".to_owned()]),
+            ItemChange::Went(link) => by_link.insert(link.link, vec!["is gone".to_owned()]),
+            ItemChange::Stayed(was, is) => by_link.insert(is.link, link_clauses(was, is, &names)),
         };
-        if !clauses.is_empty() {
-            by_link.insert(number.to_string(), clauses);
-        }
     }
     by_link
 }

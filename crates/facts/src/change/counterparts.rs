@@ -12,22 +12,13 @@ const NAMES: &[&[&str]] = &[
     &["interface"],
     &["node_id"],
     &["link"],
-    &["number"],
     &["address"],
-    &["vmid"],
-    &["upid"],
-    &["id"],
     &["first"],
     &["key"],
     &["unit"],
     &["unit", "verb"],
-    &["slot"],
-    // A node reports several storages, and several nodes report the same storage.
-    &["node", "storage"],
-    &["guest", "target"],
     // An interface can have several neighbours.
     &["interface", "port"],
-    &["address", "interface"],
     &["destination", "metric"],
 ];
 
