@@ -238,7 +238,7 @@ mod tests {
             };
             let mut report = NodeReport::never_heard();
             report.cmap = Reading::Known {
-                value: Cmap::from_iter([("stats.srp.mcast_retx", CmapValue::U32(minute))]),
+                value: Cmap::from_iter([("stats.srp.mcast_retx", CmapValue::U64(minute.into()))]),
                 at: Timestamp::from_millisecond(now.unix_ms).unwrap(),
                 problems: Vec::new(),
             };

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::de::{self, Visitor};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// The field below `stats.knet.nodeX.linkY.` with the round-trip time of the last minute, in
 /// microseconds. The running agent derives it; corosync has no such key.
@@ -89,98 +88,30 @@ impl Cmap {
     }
 }
 
-/// A typed value. Numbers read from JSON get the widest type that fits.
+/// A value in the widest type that fits. JSON cannot tell corosync's narrower types apart.
 ///
 /// Most values are numbers. Strings use a thin pointer so that each value takes 16 bytes.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
 pub enum CmapValue {
-    I8(i8),
-    I16(i16),
-    I32(i32),
-    I64(i64),
-    U8(u8),
-    U16(u16),
-    U32(u32),
     U64(u64),
-    /// A float, stored as `f64` so that it displays as the tool printed it. Always finite.
-    Flt(f64),
+    I64(i64),
+    /// Always finite.
     Dbl(f64),
+    /// A string, or else a value as the tool prints it, such as the binary `\x00\x1F`.
     Str(Arc<String>),
-    /// A binary value, escaped as the tool prints it: `\x00\x1F`. `None` unless the tool was asked
-    /// to show binary values.
-    Bin(Option<Arc<String>>),
-    /// A value of a type from a newer corosync, as printed.
-    Other(Arc<String>),
+    /// A binary value that is not shown.
+    Bin,
 }
 
 impl CmapValue {
     /// Returns the value if it is a non-negative integer.
     pub fn as_count(&self) -> Option<u64> {
         match *self {
-            Self::I8(number) => u64::try_from(number).ok(),
-            Self::I16(number) => u64::try_from(number).ok(),
-            Self::I32(number) => u64::try_from(number).ok(),
-            Self::I64(number) => u64::try_from(number).ok(),
-            Self::U8(number) => Some(number.into()),
-            Self::U16(number) => Some(number.into()),
-            Self::U32(number) => Some(number.into()),
             Self::U64(number) => Some(number),
-            Self::Flt(_) | Self::Dbl(_) | Self::Str(_) | Self::Bin(_) | Self::Other(_) => None,
+            Self::I64(number) => u64::try_from(number).ok(),
+            Self::Dbl(_) | Self::Str(_) | Self::Bin => None,
         }
-    }
-}
-
-impl Serialize for CmapValue {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            Self::I8(number) => serializer.serialize_i8(*number),
-            Self::I16(number) => serializer.serialize_i16(*number),
-            Self::I32(number) => serializer.serialize_i32(*number),
-            Self::I64(number) => serializer.serialize_i64(*number),
-            Self::U8(number) => serializer.serialize_u8(*number),
-            Self::U16(number) => serializer.serialize_u16(*number),
-            Self::U32(number) => serializer.serialize_u32(*number),
-            Self::U64(number) => serializer.serialize_u64(*number),
-            Self::Flt(number) | Self::Dbl(number) => serializer.serialize_f64(*number),
-            Self::Str(text) | Self::Other(text) => serializer.serialize_str(text),
-            Self::Bin(shown) => shown.serialize(serializer),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for CmapValue {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct AnyValue;
-
-        impl Visitor<'_> for AnyValue {
-            type Value = CmapValue;
-
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("a number, a string or null")
-            }
-
-            fn visit_i64<E: de::Error>(self, number: i64) -> Result<CmapValue, E> {
-                Ok(CmapValue::I64(number))
-            }
-
-            fn visit_u64<E: de::Error>(self, number: u64) -> Result<CmapValue, E> {
-                Ok(CmapValue::U64(number))
-            }
-
-            fn visit_f64<E: de::Error>(self, number: f64) -> Result<CmapValue, E> {
-                Ok(CmapValue::Dbl(number))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<CmapValue, E> {
-                Ok(CmapValue::Str(text.to_owned().into()))
-            }
-
-            fn visit_unit<E: de::Error>(self) -> Result<CmapValue, E> {
-                Ok(CmapValue::Bin(None))
-            }
-        }
-
-        deserializer.deserialize_any(AnyValue)
     }
 }
 
@@ -195,7 +126,7 @@ mod tests {
             ("a.delta", CmapValue::I64(-1)),
             ("b.load", CmapValue::Dbl(0.5)),
             ("c.name", CmapValue::Str("lab".to_owned().into())),
-            ("d.key", CmapValue::Bin(None)),
+            ("d.key", CmapValue::Bin),
         ];
         let map = Cmap::from_iter(keys.map(|(key, value)| (key.to_owned(), value)));
         let json = r#"{"a.count":18446744073709551615,"a.delta":-1,"b.load":0.5,"c.name":"lab","d.key":null}"#;

@@ -86,21 +86,18 @@ fn parse_entry(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValu
         .strip_prefix(" = ")
         .or_else(|| (entry.rest == " =").then_some(""));
     let value = match (entry.kind, shown) {
-        ("bin", None) if entry.rest.is_empty() => CmapValue::Bin(None),
-        ("bin", Some(bytes)) => CmapValue::Bin(Some(bytes.to_owned().into())),
+        ("bin", None) if entry.rest.is_empty() => CmapValue::Bin,
         (_, None) => return Err(BadLine::new(line, "there is no ` = ` after the type")),
-        ("str", Some(text)) => CmapValue::Str(text.to_owned().into()),
-        ("i8", Some(number)) => CmapValue::I8(line.number(number, "the value")?),
-        ("i16", Some(number)) => CmapValue::I16(line.number(number, "the value")?),
-        ("i32", Some(number)) => CmapValue::I32(line.number(number, "the value")?),
+        ("i8", Some(number)) => CmapValue::I64(line.number::<i8>(number, "the value")?.into()),
+        ("i16", Some(number)) => CmapValue::I64(line.number::<i16>(number, "the value")?.into()),
+        ("i32", Some(number)) => CmapValue::I64(line.number::<i32>(number, "the value")?.into()),
         ("i64", Some(number)) => CmapValue::I64(line.number(number, "the value")?),
-        ("u8", Some(number)) => CmapValue::U8(line.number(number, "the value")?),
-        ("u16", Some(number)) => CmapValue::U16(line.number(number, "the value")?),
-        ("u32", Some(number)) => CmapValue::U32(line.number(number, "the value")?),
+        ("u8", Some(number)) => CmapValue::U64(line.number::<u8>(number, "the value")?.into()),
+        ("u16", Some(number)) => CmapValue::U64(line.number::<u16>(number, "the value")?.into()),
+        ("u32", Some(number)) => CmapValue::U64(line.number::<u32>(number, "the value")?.into()),
         ("u64", Some(number)) => CmapValue::U64(line.number(number, "the value")?),
-        ("flt", Some(number)) => CmapValue::Flt(parse_finite_float(line, number)?),
-        ("dbl", Some(number)) => CmapValue::Dbl(parse_finite_float(line, number)?),
-        (_, Some(text)) => CmapValue::Other(text.to_owned().into()),
+        ("flt" | "dbl", Some(number)) => CmapValue::Dbl(parse_finite_float(line, number)?),
+        (_, Some(text)) => CmapValue::Str(text.to_owned().into()),
     };
     Ok((entry.key.to_owned(), value))
 }
@@ -186,7 +183,7 @@ mod tests {
         assert_eq!(*map.get("totem.config_version").unwrap(), CmapValue::U64(1));
         assert_eq!(
             *map.get("runtime.votequorum.two_node").unwrap(),
-            CmapValue::U8(0)
+            CmapValue::U64(0)
         );
         assert_eq!(map.count("runtime.config.totem.token"), Some(4300));
         assert_eq!(
@@ -204,7 +201,7 @@ mod tests {
                 .value
                 .get("stats.knet.node2.link1.connected")
                 .unwrap(),
-            CmapValue::U8(0)
+            CmapValue::U64(0)
         );
         assert_eq!(parsed.value.count("stats.srp.mtt_rx_token"), Some(808));
     }
@@ -219,25 +216,25 @@ mod tests {
 
     #[test]
     fn every_value_type_is_parsed() {
-        check("k (i8) = -128", "k", &CmapValue::I8(-128));
-        check("k (i16) = -129", "k", &CmapValue::I16(-129));
-        check("k (i32) = -1", "k", &CmapValue::I32(-1));
+        check("k (i8) = -128", "k", &CmapValue::I64(-128));
+        check("k (i16) = -129", "k", &CmapValue::I64(-129));
+        check("k (i32) = -1", "k", &CmapValue::I64(-1));
         check("k (i64) = -1", "k", &CmapValue::I64(-1));
-        check("k (u16) = 65535", "k", &CmapValue::U16(65535));
-        check("k (u32) = 0", "k", &CmapValue::U32(0));
-        check("k (flt) = 2025.073853", "k", &CmapValue::Flt(2025.073853));
-        check("k (bin)", "k", &CmapValue::Bin(None));
+        check("k (u16) = 65535", "k", &CmapValue::U64(65535));
+        check("k (u32) = 0", "k", &CmapValue::U64(0));
+        check("k (flt) = 2025.073853", "k", &CmapValue::Dbl(2025.073853));
+        check("k (bin)", "k", &CmapValue::Bin);
         check(
             "k (bin) = *empty*",
             "k",
-            &CmapValue::Bin(Some("*empty*".to_owned().into())),
+            &CmapValue::Str("*empty*".to_owned().into()),
         );
         check(
             "k (bin) = \\x00a",
             "k",
-            &CmapValue::Bin(Some("\\x00a".to_owned().into())),
+            &CmapValue::Str("\\x00a".to_owned().into()),
         );
-        let other = CmapValue::Other("7".to_owned().into());
+        let other = CmapValue::Str("7".to_owned().into());
         check("k (u128) = 7", "k", &other);
     }
 

@@ -464,7 +464,7 @@ fn old_token_coefficient() {
             let keys = [("token", token), ("consensus", consensus)].map(|(key, ms)| {
                 (
                     format!("runtime.config.totem.{key}"),
-                    facts::corosync::cmap::CmapValue::U32(ms),
+                    facts::corosync::cmap::CmapValue::U64(ms),
                 )
             });
             fixture.edit("pve-01", |report| {

@@ -333,30 +333,30 @@ fn none_if_missing<T>(value: rust_corosync::Result<T>) -> rust_corosync::Result<
 fn convert_value(data: &cmap::Data) -> Option<CmapValue> {
     use cmap::Data;
     Some(match data {
-        Data::Int8(number) => CmapValue::I8(*number),
-        Data::UInt8(number) => CmapValue::U8(*number),
-        Data::Int16(number) => CmapValue::I16(*number),
-        Data::UInt16(number) => CmapValue::U16(*number),
-        Data::Int32(number) => CmapValue::I32(*number),
-        Data::UInt32(number) => CmapValue::U32(*number),
+        Data::Int8(number) => CmapValue::I64((*number).into()),
+        Data::UInt8(number) => CmapValue::U64((*number).into()),
+        Data::Int16(number) => CmapValue::I64((*number).into()),
+        Data::UInt16(number) => CmapValue::U64((*number).into()),
+        Data::Int32(number) => CmapValue::I64((*number).into()),
+        Data::UInt32(number) => CmapValue::U64((*number).into()),
         Data::Int64(number) => CmapValue::I64(*number),
         Data::UInt64(number) => CmapValue::U64(*number),
-        Data::Float(number) => float_value(f64::from(*number), CmapValue::Flt),
-        Data::Double(number) => float_value(*number, CmapValue::Dbl),
+        Data::Float(number) => float_value(f64::from(*number)),
+        Data::Double(number) => float_value(*number),
         // Trim trailing blanks, as in `r(0) ip(10.20.0.11) `, so that the value equals the one
         // parsed from the command-line tool.
         Data::String(text) => CmapValue::Str(text.trim_end().to_owned().into()),
-        Data::Binary(_) => CmapValue::Bin(None),
+        Data::Binary(_) => CmapValue::Bin,
         Data::Unknown => return None,
     })
 }
 
-/// Wraps a number with `kind`. NaN and infinity become text, because JSON has neither.
-fn float_value(number: f64, kind: fn(f64) -> CmapValue) -> CmapValue {
+/// Wraps a number. NaN and infinity become text, because JSON has neither.
+fn float_value(number: f64) -> CmapValue {
     if number.is_finite() {
-        kind(number)
+        CmapValue::Dbl(number)
     } else {
-        CmapValue::Other(number.to_string().into())
+        CmapValue::Str(number.to_string().into())
     }
 }
 

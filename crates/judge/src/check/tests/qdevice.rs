@@ -230,12 +230,12 @@ fn votes_follow_the_running_corosync_if_its_file_is_broken() {
     let text = |text: &str| CmapValue::Str(text.to_owned().into());
     let keys = [
         ("nodelist.node.0.name", text("pve-01")),
-        ("nodelist.node.0.nodeid", CmapValue::U32(1)),
+        ("nodelist.node.0.nodeid", CmapValue::U64(1)),
         ("nodelist.node.1.name", text("pve-02")),
-        ("nodelist.node.1.nodeid", CmapValue::U32(2)),
+        ("nodelist.node.1.nodeid", CmapValue::U64(2)),
         ("quorum.provider", text("corosync_votequorum")),
         ("quorum.device.model", text("net")),
-        ("quorum.device.votes", CmapValue::U32(1)),
+        ("quorum.device.votes", CmapValue::U64(1)),
         ("quorum.device.net.algorithm", text("ffsplit")),
         ("quorum.device.net.host", text("10.10.0.250")),
     ];

@@ -410,7 +410,7 @@ fn settings_were_changed_that_a_reload_ignores() {
         let text = |text: &str| CmapValue::Str(text.to_owned().into());
         let keys = [
             ("totem.secauth", text(secauth)),
-            ("totem.netmtu", CmapValue::U32(1400)),
+            ("totem.netmtu", CmapValue::U64(1400)),
             ("totem.transport", text(transport)),
         ];
         fixture.edit_all(|_, report| set_cmap(report, keys.clone()));

@@ -177,7 +177,7 @@ fn connected(fixture: &mut ClusterFixture, to: u32, bit: u8) {
         let bit = if id == to { bit } else { 1 };
         (
             format!("stats.knet.node{id}.link1.connected"),
-            CmapValue::U8(bit),
+            CmapValue::U64(bit.into()),
         )
     });
     fixture.edit("pve-01", |report| {
@@ -264,7 +264,7 @@ fn takes(us: impl Fn(u32, u32) -> u32) -> ClusterFixture {
         let keys = to.map(|to| {
             (
                 format!("stats.knet.node{to}.link1.recent_latency_us"),
-                CmapValue::U32(us(from, to)),
+                CmapValue::U64(us(from, to).into()),
             )
         });
         let cmap = Cmap::from_iter(keys);
@@ -297,7 +297,7 @@ fn waits_longer_while_only_one_end_reports_it() {
 #[test]
 fn ignores_the_long_average_of_knet() {
     let mut fixture = ClusterFixture::with_nodes(2);
-    let keys = [("stats.knet.node2.link0.latency_ave", CmapValue::U32(40_000))];
+    let keys = [("stats.knet.node2.link0.latency_ave", CmapValue::U64(40_000))];
     fixture.edit("pve-01", |report| {
         report.cmap = known(Cmap::from_iter(keys))
     });
@@ -312,7 +312,7 @@ fn loses(links: &[u8], permille: impl Fn(u32, u32) -> u32) -> ClusterFixture {
         for to in (1..=4).filter(|to| *to != from && permille(from, *to) > 0) {
             for link in links {
                 let key = format!("stats.knet.node{to}.link{link}.recent_loss_permille");
-                keys.push((key, CmapValue::U32(permille(from, to))));
+                keys.push((key, CmapValue::U64(permille(from, to).into())));
             }
         }
         fixture.edit(&format!("pve-{from:02}"), |report| {
@@ -360,8 +360,8 @@ fn ignores_loss_that_follows_the_failure_of_a_third_node() {
     let mut fixture = ClusterFixture::with_nodes(3);
     let mut report = |connected: u8| {
         let keys = [
-            ("node2.link0.recent_loss_permille", CmapValue::U32(180)),
-            ("node3.link0.connected", CmapValue::U8(connected)),
+            ("node2.link0.recent_loss_permille", CmapValue::U64(180)),
+            ("node3.link0.connected", CmapValue::U64(connected.into())),
         ];
         let keys = keys.map(|(key, value)| (format!("stats.knet.{key}"), value));
         fixture.edit("pve-01", |it| it.cmap = known(Cmap::from_iter(keys)));
@@ -378,8 +378,8 @@ fn counts_loss_that_makes_the_links_flap() {
         let keys = [1, 2].into_iter().flat_map(|peer| {
             let key = |field: &str| format!("stats.knet.node{peer}.link0.{field}");
             [
-                (key("recent_loss_permille"), CmapValue::U32(50)),
-                (key("connected"), CmapValue::U8(connected)),
+                (key("recent_loss_permille"), CmapValue::U64(50)),
+                (key("connected"), CmapValue::U64(connected)),
             ]
         });
         let keys: Vec<_> = keys.collect();
@@ -418,7 +418,7 @@ fn waits_for_other_pairs_only_if_there_are_any() {
         let mut fixture = ClusterFixture::with_nodes(nodes);
         for (node, peer) in [("pve-01", 2), ("pve-02", 1)] {
             let key = format!("stats.knet.node{peer}.link0.recent_loss_permille");
-            let keys = [(key, CmapValue::U32(50))];
+            let keys = [(key, CmapValue::U64(50))];
             fixture.edit(node, |it| it.cmap = known(Cmap::from_iter(keys)));
         }
         let found = findings_of(KNET_PACKET_LOSS, &fixture.scene());
@@ -457,13 +457,16 @@ fn heavy_loss_does_not_blame_the_other_nodes() {
             let keys = [
                 (
                     format!("node{peer}.link1.recent_loss_permille"),
-                    CmapValue::U32(180),
+                    CmapValue::U64(180),
                 ),
                 (
                     "node3.link1.recent_loss_permille".to_owned(),
-                    CmapValue::U32(300),
+                    CmapValue::U64(300),
                 ),
-                ("node3.link1.connected".to_owned(), CmapValue::U8(connected)),
+                (
+                    "node3.link1.connected".to_owned(),
+                    CmapValue::U64(connected),
+                ),
             ];
             let keys = keys.map(|(key, value)| (format!("stats.knet.{key}"), value));
             fixture.edit(node, |report| report.cmap = known(Cmap::from_iter(keys)));
@@ -474,13 +477,13 @@ fn heavy_loss_does_not_blame_the_other_nodes() {
     fixture.edit("pve-01", |report| {
         crate::testing::set_cmap(
             report,
-            [("stats.knet.node3.link1.connected", CmapValue::U8(1))],
+            [("stats.knet.node3.link1.connected", CmapValue::U64(1))],
         );
     });
     fixture.edit("pve-02", |report| {
         crate::testing::set_cmap(
             report,
-            [("stats.knet.node3.link1.connected", CmapValue::U8(1))],
+            [("stats.knet.node3.link1.connected", CmapValue::U64(1))],
         );
     });
     assert_eq!(fixture.found(KNET_PACKET_LOSS), ["warning pve-03/eno3"]);

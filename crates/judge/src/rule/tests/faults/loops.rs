@@ -185,7 +185,7 @@ fn flood_does_not_turn_latency_or_one_bad_port_into_a_loop() {
         let keys = [1, 2].map(|peer| {
             (
                 format!("stats.knet.node{peer}.link1.{field}"),
-                CmapValue::U32(value),
+                CmapValue::U64(value),
             )
         });
         fixture.edit("pve-03", |report| set_cmap(report, keys));

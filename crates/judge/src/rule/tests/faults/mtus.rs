@@ -37,7 +37,7 @@ fn with_mtus(mtus: &[u32]) -> ClusterFixture {
 fn measure(fixture: &mut ClusterFixture, knet_mtu: u32, passes: impl Fn(u32, u32) -> u32) {
     fixture.edit_all(|node, report| {
         let key = "runtime.config.totem.knet_mtu".to_owned();
-        report.cmap = known(Cmap::from_iter([(key, CmapValue::U32(knet_mtu))]));
+        report.cmap = known(Cmap::from_iter([(key, CmapValue::U64(knet_mtu.into()))]));
 
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         for peer in links.last_mut().unwrap().peers.as_mut().unwrap() {
