@@ -3,8 +3,7 @@
 
 use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
-use serde::ser::SerializeMap as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::report::read_error::ReadError;
@@ -14,20 +13,24 @@ use crate::text::{BadLine, escape_unprintable};
 ///
 /// In JSON: `{"known": …, "at": …}`, `{"failed": {"kind": …, "detail": …}}`, `"absent"`,
 /// `"never_heard"`.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Reading<T> {
-    /// The fact was read. Unreadable values in it are unknown (`null`), and `problems` says why.
-    Known {
-        value: T,
-        at: Timestamp,
-        problems: Vec<ReadProblem>,
-    },
     /// The source exists, but reading it failed.
     Failed(ReadError),
     /// The source does not exist, such as bonding or Ceph on a node without them.
     Absent,
     /// The fact has not been reported yet.
     NeverHeard,
+    /// The fact was read. Unreadable values in it are unknown (`null`), and `problems` says why.
+    #[serde(untagged)]
+    Known {
+        #[serde(rename = "known")]
+        value: T,
+        at: Timestamp,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        problems: Vec<ReadProblem>,
+    },
 }
 
 /// A part of a fact that could not be read although the rest could: one line, or one of several
@@ -60,17 +63,10 @@ pub enum Mismatch {
 impl ReadProblem {
     /// Creates a problem for one unreadable line of `source`.
     pub fn line(source: &str, bad_line: BadLine) -> Self {
-        let BadLine {
-            line_number,
-            line,
-            why,
-        } = bad_line;
         Self {
-            source: source.to_owned(),
-            line_number: Some(line_number),
-            line: Some(line),
-            why,
-            mismatch: None,
+            line_number: Some(bad_line.line_number),
+            line: Some(bad_line.line),
+            ..Self::whole(source, bad_line.why)
         }
     }
 
@@ -154,7 +150,7 @@ impl<T> Reading<T> {
 }
 
 /// The state of a reading without its value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadingState<'a> {
     pub known: bool,
     pub failed: Option<&'a ReadError>,
@@ -164,12 +160,7 @@ pub struct ReadingState<'a> {
 
 impl<'a> ReadingState<'a> {
     pub fn from_reading<T>(reading: &'a Reading<T>) -> Self {
-        let mut read_state = Self {
-            known: false,
-            failed: None,
-            at: None,
-            problems: &[],
-        };
+        let mut read_state = Self::default();
         match reading {
             Reading::Known { at, problems, .. } => {
                 read_state.known = true;
@@ -192,56 +183,20 @@ impl<'a> ReadingState<'a> {
     }
 }
 
-/// Written by hand, because a derived conversion would copy the value first: a report can hold
-/// megabytes.
-impl<T: Serialize> Serialize for Reading<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            Self::Known {
-                value,
-                at,
-                problems,
-            } => {
-                let mut object = serializer.serialize_map(None)?;
-                object.serialize_entry("known", value)?;
-                object.serialize_entry("at", at)?;
-                if !problems.is_empty() {
-                    object.serialize_entry("problems", problems)?;
-                }
-                object.end()
-            }
-            Self::Failed(error) => {
-                let mut object = serializer.serialize_map(Some(1))?;
-                object.serialize_entry("failed", error)?;
-                object.end()
-            }
-            Self::Absent => serializer.serialize_str("absent"),
-            Self::NeverHeard => serializer.serialize_str("never_heard"),
-        }
-    }
-}
-
 /// The JSON shape of a reading: the contract of `quorate-agent snapshot --json`.
 #[derive(Deserialize)]
-#[serde(untagged)]
+#[serde(rename_all = "snake_case")]
 enum Wire {
+    Failed(ReadError),
+    Absent,
+    NeverHeard,
+    #[serde(untagged)]
     Known {
         known: Value,
         at: Timestamp,
         #[serde(default)]
         problems: Vec<ReadProblem>,
     },
-    Failed {
-        failed: ReadError,
-    },
-    Word(ReadingWord),
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum ReadingWord {
-    Absent,
-    NeverHeard,
 }
 
 /// Deserializes the value in a second step, because serde cannot read numeric map keys inside an
@@ -258,9 +213,9 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Reading<T> {
                 at,
                 problems,
             },
-            Wire::Failed { failed } => Self::Failed(failed),
-            Wire::Word(ReadingWord::Absent) => Self::Absent,
-            Wire::Word(ReadingWord::NeverHeard) => Self::NeverHeard,
+            Wire::Failed(error) => Self::Failed(error),
+            Wire::Absent => Self::Absent,
+            Wire::NeverHeard => Self::NeverHeard,
         })
     }
 }
