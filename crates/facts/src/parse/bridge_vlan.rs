@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use crate::name::{IfaceName, VlanId};
 use crate::network::bridge::{PortVlans, VlanRange};
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
+use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// The maximum number of ports, so that garbage input cannot inflate a report.
 pub const MAX_PORTS: usize = 16_384;
@@ -52,11 +52,8 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
             let name = port.ifname;
             value.push(PortVlans { name, vlans });
         } else {
-            let line = Line {
-                number: 1,
-                text: port.ifname.as_str(),
-            };
-            bad_lines.push(BadLine::new(line, "its VLANs are not in order"));
+            let why = "its VLANs are not in order";
+            bad_lines.push(BadLine::at(1, port.ifname.as_str(), why));
         }
     }
     Ok(bad_lines.with(value))

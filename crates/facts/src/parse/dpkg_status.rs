@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::pkgupdates::OfferedUpdate;
 use crate::proxmox::packages::{DpkgState, Packages, UnsettledPackage};
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
+use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// The longest line that is read into memory. All needed fields are shorter.
 pub const MAX_LINE_BYTES: usize = 4 << 10;
@@ -203,12 +203,8 @@ impl DpkgParser {
             (words.next(), words.next(), words.next(), words.next())
         else {
             let text = format!("Status: {status}");
-            let line = Line {
-                number,
-                text: &text,
-            };
             let why = "expected three words: selection, flag and state";
-            self.bad_lines.push(BadLine::new(line, why));
+            self.bad_lines.push(BadLine::at(number, &text, why));
             return;
         };
 
@@ -251,12 +247,9 @@ impl DpkgParser {
                 versions.insert(package.to_owned(), version.to_owned());
             }
             (_, Some(_)) => {
-                let line = Line {
-                    number: self.line_number,
-                    text: package,
-                };
                 let why = format!("more than {MAX_VERSIONS} relevant packages");
-                self.bad_lines.push(BadLine::new(line, why));
+                self.bad_lines
+                    .push(BadLine::at(self.line_number, package, why));
             }
             (_, None) => {}
         }

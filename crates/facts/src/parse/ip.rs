@@ -11,7 +11,7 @@ use crate::network::bond::{BondMode, LacpRate};
 use crate::network::link::{
     Address, BondDetails, BondPortDetails, BridgePortState, Link, OperState, Statistics,
 };
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
+use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// The maximum number of interfaces, so that garbage input cannot inflate a report.
 pub const MAX_LINKS: usize = 16_384;
@@ -99,13 +99,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<Link>>, Unreadable> {
         let name = element.get("ifname").unwrap_or(&element).to_string();
         match serde_json::from_value::<ListedLink>(element) {
             Ok(interface) => links.push(interface.into_link()),
-            Err(error) => {
-                let line = Line {
-                    number: 1,
-                    text: &name,
-                };
-                bad_lines.push(BadLine::new(line, error.to_string()));
-            }
+            Err(error) => bad_lines.push(BadLine::at(1, &name, error.to_string())),
         }
     }
     Ok(bad_lines.with(links))

@@ -5,7 +5,7 @@
 //! mean "unknown now", and are no error.
 
 use crate::network::bond::Duplex;
-use crate::text::{BadLine, Line, Parsed, Unreadable};
+use crate::text::{BadLine, Parsed, Unreadable};
 
 /// Speeds from this value up are negative in the kernel, which uses -1 for SPEED_UNKNOWN.
 const UNKNOWN_FROM: u32 = 0x8000_0000;
@@ -18,7 +18,8 @@ pub fn speed(text: &str) -> Result<Parsed<Option<u32>>, Unreadable> {
         Err(_) => None,
     };
 
-    let mbps = mbps.ok_or_else(|| bad_line(text, "the speed is not a number of Mb/s"))?;
+    let mbps =
+        mbps.ok_or_else(|| BadLine::at(1, text.trim(), "the speed is not a number of Mb/s"))?;
     Ok(Parsed::whole((mbps < UNKNOWN_FROM).then_some(mbps)))
 }
 
@@ -54,14 +55,6 @@ fn only_word(text: &str) -> Result<&str, Unreadable> {
         (Some(word), None) if word.len() <= MAX_NAME_CHARS => Ok(word),
         (Some(_), _) => Err(Unreadable::foreign(text)),
     }
-}
-
-fn bad_line(text: &str, why: &str) -> BadLine {
-    let line = Line {
-        number: 1,
-        text: text.trim(),
-    };
-    BadLine::new(line, why)
 }
 
 #[cfg(test)]

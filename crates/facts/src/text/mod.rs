@@ -98,9 +98,14 @@ pub struct BadLine {
 
 impl BadLine {
     pub fn new(line: Line<'_>, why: impl Into<String>) -> Self {
+        Self::at(line.number, line.text, why)
+    }
+
+    /// Quotes any text, such as a part of a long line.
+    pub(crate) fn at(line_number: usize, text: &str, why: impl Into<String>) -> Self {
         Self {
-            line_number: line.number,
-            line: line.text.chars().take(MAX_BAD_LINE_CHARS).collect(),
+            line_number,
+            line: text.chars().take(MAX_BAD_LINE_CHARS).collect(),
             why: truncated(&why.into(), MAX_WHY_CHARS),
         }
     }
@@ -172,11 +177,7 @@ impl Unreadable {
         // Tools print one long line, so quote the text around the column.
         let from = error.column().saturating_sub(MAX_BAD_LINE_CHARS / 2);
         let around: String = line.chars().skip(from).take(MAX_BAD_LINE_CHARS).collect();
-        Self::BadLine(BadLine {
-            line_number: at,
-            line: around,
-            why: truncated(&error.to_string(), MAX_WHY_CHARS),
-        })
+        Self::BadLine(BadLine::at(at, &around, error.to_string()))
     }
 }
 

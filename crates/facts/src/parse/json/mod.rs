@@ -29,14 +29,7 @@ pub(super) fn invalid_value_line(path: &str, value: &Value, why: &str) -> BadLin
         Value::Array(items) => format!("a list of {}", items.len()),
         plain => plain.to_string(),
     };
-    let text = format!("{path}: {quoted}");
-    BadLine::new(
-        Line {
-            number: 1,
-            text: &text,
-        },
-        why,
-    )
+    BadLine::at(1, &format!("{path}: {quoted}"), why)
 }
 
 /// Returns a string, or a number as a string.
