@@ -10,30 +10,21 @@ use serde_json::{Map, Value};
 
 use crate::corosync::members::{MemberNode, Members, MembersCluster};
 use crate::name::NodeId;
-use crate::parse::json::{Fields, parse_object};
-use crate::text::{BadLines, Parsed, Unreadable};
+use crate::parse::json::{Fields, read_object};
+use crate::text::{Parsed, Unreadable};
 
 /// Parses the member list. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<Members>, Unreadable> {
-    let object = parse_object(text)?;
-    if !["nodename", "cluster", "nodelist"]
-        .iter()
-        .any(|key| object.contains_key(*key))
-    {
-        return Err(Unreadable::foreign(text));
-    }
-    let mut bad_lines = BadLines::default();
-    let members = read_members(&mut Fields::new(object, &mut bad_lines));
-    Ok(bad_lines.with(members))
+    read_object(text, &["nodename", "cluster", "nodelist"], read_members)
 }
 
-fn read_members(fields: &mut Fields<'_>) -> Members {
+fn read_members(mut fields: Fields<'_>) -> Members {
     let nodes = fields.members("nodelist").unwrap_or_default();
     Members {
         node_name: fields.node("nodename"),
         version: fields.number("version"),
-        cluster: read_cluster(fields),
-        nodes: read_node_list(fields, nodes),
+        cluster: read_cluster(&mut fields),
+        nodes: read_node_list(&mut fields, nodes),
     }
 }
 

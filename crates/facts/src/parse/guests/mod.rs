@@ -8,22 +8,19 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use crate::parse::json::{Fields, parse_object};
+use crate::parse::json::{Fields, read_object};
 use crate::proxmox::guests::{GuestKind, GuestList, ListedGuest};
-use crate::text::{BadLines, Parsed, Unreadable};
+use crate::text::{Parsed, Unreadable};
 
 /// How many guests of a cluster are kept.
 const MAX_GUESTS: usize = 20_000;
 
 /// Reads `.vmlist`. Without a guest it holds only `version`.
 pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
-    let object = parse_object(text)?;
-    if !object.contains_key("version") {
-        return Err(Unreadable::foreign(text));
-    }
+    read_object(text, &["version"], read_list)
+}
 
-    let mut bad_lines = BadLines::default();
-    let mut fields = Fields::new(object, &mut bad_lines);
+fn read_list(mut fields: Fields<'_>) -> GuestList {
     let mut list = GuestList {
         version: fields.number("version"),
         ..GuestList::default()
@@ -43,7 +40,7 @@ pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
             list.guests.insert(number, guest);
         }
     }
-    Ok(bad_lines.with(list))
+    list
 }
 
 fn parse_listed_guest(mut fields: Fields<'_>) -> Option<ListedGuest> {

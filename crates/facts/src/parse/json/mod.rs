@@ -6,7 +6,7 @@ mod fields;
 
 use serde_json::{Map, Value};
 
-use crate::text::{BadLine, Line, Unreadable};
+use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 pub(super) use fields::Fields;
 
@@ -19,6 +19,22 @@ pub(super) fn parse_object(text: &str) -> Result<Map<String, Value>, Unreadable>
         Err(_) if !text.trim_start().starts_with(['{', '[']) => Err(Unreadable::foreign(text)),
         Err(error) => Err(Unreadable::from_json(text, &error)),
     }
+}
+
+/// Reads an object with `read`. Fails if it has none of the `keys` by which it is recognised.
+pub(super) fn read_object<T>(
+    text: &str,
+    keys: &[&str],
+    read: impl FnOnce(Fields<'_>) -> T,
+) -> Result<Parsed<T>, Unreadable> {
+    let object = parse_object(text)?;
+    if !keys.iter().any(|key| object.contains_key(*key)) {
+        return Err(Unreadable::foreign(text));
+    }
+
+    let mut bad_lines = BadLines::default();
+    let value = read(Fields::new(object, &mut bad_lines));
+    Ok(bad_lines.with(value))
 }
 
 /// Returns the bad line for a value of an unexpected type.

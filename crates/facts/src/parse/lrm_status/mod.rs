@@ -17,34 +17,19 @@ use crate::proxmox::ha::{
     Disarm, FencingState, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus,
     ServiceState,
 };
-use crate::text::{BadLines, Parsed, Unreadable};
+use crate::text::{Parsed, Unreadable};
 
-use crate::parse::json::{Fields, parse_object};
+use crate::parse::json::{Fields, read_object};
 
 /// Parses one node's `lrm_status`. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<LrmStatus>, Unreadable> {
-    let object = parse_object(text)?;
-    if !["mode", "state", "timestamp"]
-        .iter()
-        .any(|key| object.contains_key(*key))
-    {
-        return Err(Unreadable::foreign(text));
-    }
-    let mut bad_lines = BadLines::default();
-    let status = read_lrm_status(Fields::new(object, &mut bad_lines));
-    Ok(bad_lines.with(status))
+    read_object(text, &["mode", "state", "timestamp"], read_lrm_status)
 }
 
 /// Parses `manager_status`. Fails if the object has none of the expected keys.
 pub fn parse_manager_status(text: &str) -> Result<Parsed<ManagerStatus>, Unreadable> {
-    let object = parse_object(text)?;
     let keys = ["master_node", "timestamp", "node_status", "service_status"];
-    if !keys.iter().any(|key| object.contains_key(*key)) {
-        return Err(Unreadable::foreign(text));
-    }
-    let mut bad_lines = BadLines::default();
-    let status = read_manager_status(Fields::new(object, &mut bad_lines));
-    Ok(bad_lines.with(status))
+    read_object(text, &keys, read_manager_status)
 }
 
 fn read_lrm_status(mut fields: Fields<'_>) -> LrmStatus {
