@@ -75,7 +75,7 @@ fn is_interfaces_file(text: &str) -> bool {
     for line in lines(text) {
         let text = line.text.trim_start();
         let word = text.split_whitespace().next().unwrap_or_default();
-        if parse_keyword(word).is_some() {
+        if is_keyword(word) {
             return true;
         }
         only_comments &= text.is_empty() || text.starts_with('#');
@@ -104,28 +104,14 @@ fn logical_lines(text: &str) -> impl Iterator<Item = (usize, Cow<'_, str>)> {
     })
 }
 
-enum Keyword {
-    Auto,
-    Allow,
-    Iface,
-    Source {
-        directory: bool,
-    },
-    /// A standalone ifupdown line, a `mapping`, or ifupdown2's `vlan BRIDGE.VID` stanza, which
-    /// configures a bridge VLAN without creating an interface. The options after it belong to no
-    /// interface.
-    Other,
-}
+/// Standalone ifupdown lines, `mapping`, and ifupdown2's `vlan BRIDGE.VID` stanza, which configures
+/// a bridge VLAN without creating an interface. The options after them belong to no interface.
+const OTHER_KEYWORDS: [&str; 5] = ["mapping", "no-auto-down", "no-scripts", "rename", "vlan"];
 
-fn parse_keyword(word: &str) -> Option<Keyword> {
-    Some(match word {
-        "auto" | "allow-auto" => Keyword::Auto,
-        "iface" => Keyword::Iface,
-        "source" => Keyword::Source { directory: false },
-        "source-directory" => Keyword::Source { directory: true },
-        "mapping" | "no-auto-down" | "no-scripts" | "rename" | "vlan" => Keyword::Other,
-        _ => return word.starts_with("allow-").then_some(Keyword::Allow),
-    })
+fn is_keyword(word: &str) -> bool {
+    matches!(word, "auto" | "iface" | "source" | "source-directory")
+        || word.starts_with("allow-")
+        || OTHER_KEYWORDS.contains(&word)
 }
 
 struct InterfacesParser<'a> {
@@ -154,9 +140,9 @@ impl InterfacesParser<'_> {
         }
 
         let (word, rest) = split_word(text);
-        if let Some(keyword) = parse_keyword(word) {
+        if is_keyword(word) {
             self.end_stanza();
-            bad_lines.keep(self.read_keyword_line(line, &keyword, word, rest));
+            bad_lines.keep(self.read_keyword_line(line, word, rest));
         } else if rest.is_empty() {
             bad_lines.push(BadLine::new(line, "the option has no value"));
         } else if let Some(at) = self.stanza
@@ -184,24 +170,26 @@ impl InterfacesParser<'_> {
     }
 
     /// Handles a keyword line, which ends the previous stanza.
-    fn read_keyword_line(
-        &mut self,
-        line: Line<'_>,
-        keyword: &Keyword,
-        word: &str,
-        rest: &str,
-    ) -> Result<(), BadLine> {
-        if rest.is_empty() && !matches!(keyword, Keyword::Other) {
-            return Err(BadLine::new(line, "the keyword has no argument"));
-        }
-        match keyword {
-            Keyword::Iface => return self.begin_stanza(line, rest),
-            Keyword::Auto => {
+    fn read_keyword_line(&mut self, line: Line<'_>, word: &str, rest: &str) -> Result<(), BadLine> {
+        match word {
+            _ if OTHER_KEYWORDS.contains(&word) => {}
+            _ if rest.is_empty() => return Err(BadLine::new(line, "the keyword has no argument")),
+            "iface" => return self.begin_stanza(line, rest),
+            "auto" | "allow-auto" => {
                 for name in rest.split_whitespace() {
                     self.get_or_add_interface(name).1.auto = true;
                 }
             }
-            Keyword::Allow => {
+            "source" | "source-directory" => {
+                let patterns = rest.split_whitespace().map(|pattern| IncludeLine {
+                    file: self.file.to_owned(),
+                    line_number: line.number,
+                    directory: word == "source-directory",
+                    pattern: pattern.to_owned(),
+                });
+                self.configuration.sources.extend(patterns);
+            }
+            _ => {
                 let class = word.trim_start_matches("allow-");
                 for name in rest.split_whitespace() {
                     let details = self
@@ -213,16 +201,6 @@ impl InterfacesParser<'_> {
                     details.classes.push(class.chars().take(16).collect());
                 }
             }
-            Keyword::Source { directory } => {
-                let patterns = rest.split_whitespace().map(|pattern| IncludeLine {
-                    file: self.file.to_owned(),
-                    line_number: line.number,
-                    directory: *directory,
-                    pattern: pattern.to_owned(),
-                });
-                self.configuration.sources.extend(patterns);
-            }
-            Keyword::Other => {}
         }
         Ok(())
     }
