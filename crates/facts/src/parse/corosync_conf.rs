@@ -31,12 +31,7 @@ const MAX_DEPTH: usize = 16;
 
 /// Reads one corosync.conf.
 pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
-    let mut reader = ConfParser {
-        conf: CorosyncConf::default(),
-        path: Vec::new(),
-        too_deep: 0,
-        has_section: false,
-    };
+    let mut reader = ConfParser::default();
     let mut bad_lines = BadLines::default();
     let mut last = Line {
         number: 1,
@@ -69,12 +64,7 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
 
 /// Returns the nodelist and the quorum section that corosync runs with. `None` if the map lacks them.
 pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
-    let mut reader = ConfParser {
-        conf: CorosyncConf::default(),
-        path: Vec::new(),
-        too_deep: 0,
-        has_section: true,
-    };
+    let mut reader = ConfParser::default();
 
     let mut last_node = None;
     for (key, value) in cmap.entries() {
@@ -103,6 +93,7 @@ pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
     (conf.quorum.provider.is_some() && !conf.nodes.is_empty()).then_some(conf)
 }
 
+#[derive(Default)]
 struct ConfParser {
     conf: CorosyncConf,
     /// The sections that are open, outermost first.

@@ -57,22 +57,19 @@ pub(super) struct CardLine {
 pub(super) fn classify(line: KernelLine<'_>) -> Option<CardLine> {
     let message = line.text;
     if let Some(frame) = ReturnedFrame::parse(message).filter(|_| line.is(WARN)) {
-        return Some(CardLine::from_meaning_and_port((
-            Meaning::OwnFrameReturned,
-            frame.port,
-        )));
+        return Some(CardLine::new(Meaning::OwnFrameReturned, frame.port));
     }
     if !line.has_device {
-        return classify_without_device(line).map(CardLine::from_meaning_and_port);
+        return classify_without_device(line);
     }
 
     let (head, _) = message.split_once(": ").unwrap_or_default();
     let words: Vec<&str> = head.split(' ').take(3).collect();
     let is_driver = words.first().is_some_and(|word| DRIVERS.contains(word));
 
-    let known = Card::parse_with_bus_id(message).and_then(|card| card.meaning_and_port());
+    let known = Card::parse_with_bus_id(message).and_then(|card| card.classify());
     let mut card = match known {
-        Some(known) => CardLine::from_meaning_and_port(known),
+        Some(known) => known,
         None if is_driver => CardLine {
             meaning: line.is(ERR).then_some(Meaning::CardError),
             port: words.get(2).and_then(|name| IfaceName::new(*name).ok()),
@@ -89,7 +86,7 @@ pub(super) fn classify(line: KernelLine<'_>) -> Option<CardLine> {
 }
 
 impl CardLine {
-    fn from_meaning_and_port((meaning, port): (Meaning, IfaceName)) -> Self {
+    fn new(meaning: Meaning, port: IfaceName) -> Self {
         Self {
             meaning: Some(meaning),
             port: Some(port),
@@ -100,11 +97,11 @@ impl CardLine {
 
 /// Returns the meaning and the interface of a card's message in one of the formats that have no
 /// device.
-fn classify_without_device(line: KernelLine<'_>) -> Option<(Meaning, IfaceName)> {
+fn classify_without_device(line: KernelLine<'_>) -> Option<CardLine> {
     Card::parse_with_driver_prefix(line)
         .or_else(|| Card::parse_qede(line.text))
         .or_else(|| Card::parse_netdev_watchdog(line))?
-        .meaning_and_port()
+        .classify()
 }
 
 /// A message split into the interface name and the driver's text.
@@ -114,11 +111,12 @@ struct Card<'a> {
 }
 
 impl<'a> Card<'a> {
-    fn meaning_and_port(&self) -> Option<(Meaning, IfaceName)> {
+    fn classify(&self) -> Option<CardLine> {
         let meaning = self
             .classify_hang_or_reset()
             .or_else(|| self.classify_link_change())?;
-        Some((meaning, IfaceName::new(self.iface.trim()).ok()?))
+        let port = IfaceName::new(self.iface.trim()).ok()?;
+        Some(CardLine::new(meaning, port))
     }
 
     /// Parses a message with a bus id, such as `tg3 0000:02:00.0 eno3: Link is down` or

@@ -17,7 +17,7 @@ pub(super) enum MemberRow {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum MemberColumn {
+pub(super) enum MemberColumn {
     Votes,
     Qdevice,
     Unknown,
@@ -25,18 +25,13 @@ enum MemberColumn {
 
 /// The parser's position relative to the table.
 #[derive(Default)]
-enum TableState {
+pub(super) enum MemberTable {
     #[default]
     Outside,
     /// After the table's title, before its header.
     Titled,
     /// After a header, with the columns between node id and name.
     Headed(Vec<MemberColumn>),
-}
-
-#[derive(Default)]
-pub(super) struct MemberTable {
-    state: TableState,
 }
 
 impl MemberTable {
@@ -48,21 +43,19 @@ impl MemberTable {
     ) -> Option<Result<MemberRow, BadLine>> {
         let text = line.text.trim();
         if text.eq_ignore_ascii_case("Membership information") {
-            self.state = TableState::Titled;
+            *self = Self::Titled;
             return Some(Ok(MemberRow::Begin));
         }
         let (first, rest) = split_word(text);
         if first.eq_ignore_ascii_case("Nodeid") {
-            self.state = TableState::Headed(parse_header_columns(rest));
+            *self = Self::Headed(parse_header_columns(rest));
             return Some(Ok(MemberRow::Begin));
         }
 
         let second_is_number = is_digits(split_word(rest).0);
-        let is_row = match self.state {
-            TableState::Outside => looks_like_node_id(first) && second_is_number,
-            TableState::Titled | TableState::Headed(_) => {
-                looks_like_node_id(first) || second_is_number
-            }
+        let is_row = match self {
+            Self::Outside => looks_like_node_id(first) && second_is_number,
+            Self::Titled | Self::Headed(_) => looks_like_node_id(first) || second_is_number,
         };
         if !is_row {
             return None;
@@ -76,9 +69,9 @@ impl MemberTable {
 
     /// Whether an unterminated row has all required cells. `rest` is the text after the node id.
     fn is_row_complete(&self, rest: &str) -> bool {
-        let columns = match &self.state {
-            TableState::Headed(columns) if !rest.contains("Qdevice") => columns.len(),
-            TableState::Headed(_) | TableState::Titled | TableState::Outside => 1,
+        let columns = match self {
+            Self::Headed(columns) if !rest.contains("Qdevice") => columns.len(),
+            Self::Headed(_) | Self::Titled | Self::Outside => 1,
         };
         let last = rest.rsplit(char::is_whitespace).next().unwrap_or(rest);
         let is_address_cut = last
@@ -93,15 +86,15 @@ impl MemberTable {
 
     /// Ends the table. Called when a line of another section follows.
     pub(super) fn end(&mut self) {
-        self.state = TableState::Outside;
+        *self = Self::Outside;
     }
 
     fn parse_row(&self, line: Line<'_>, id: &str, rest: &str) -> Result<MemberRow, BadLine> {
         let id = parse_node_id_or_zero(line, id)?;
-        match &self.state {
+        match self {
             _ if id == 0 => Ok(parse_qdevice_row(line, rest)),
-            TableState::Headed(columns) => Ok(parse_member_row(line, id, columns, rest)),
-            TableState::Titled | TableState::Outside => {
+            Self::Headed(columns) => Ok(parse_member_row(line, id, columns, rest)),
+            Self::Titled | Self::Outside => {
                 Ok(parse_member_row(line, id, &guess_columns(rest), rest))
             }
         }
