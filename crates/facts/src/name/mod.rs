@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::is_digits;
+
 pub use quorum::conf::LinkNumber;
 pub use quorum::node_id::NodeId;
 
@@ -108,17 +110,13 @@ pub fn guest_of_interface(name: &str) -> Option<u32> {
     for (prefix, letter) in PATTERNS {
         if let Some(rest) = name.strip_prefix(prefix)
             && let Some((guest, card)) = rest.split_once(letter)
-            && is_number(guest)
-            && is_number(card)
+            && is_digits(guest)
+            && is_digits(card)
         {
             return guest.parse().ok();
         }
     }
     None
-}
-
-fn is_number(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// An 802.1Q VLAN id: `1 <= id <= 4094`.

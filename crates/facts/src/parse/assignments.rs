@@ -1,7 +1,7 @@
 //! Parses `KEY=VALUE` lines, as in systemd's state files and tool output, and in `/etc/default`.
 //! Variables (`$`) are not expanded.
 
-use crate::text::{Line, lines};
+use crate::text::{BadLine, Line, lines};
 
 /// One `KEY=VALUE` line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,11 +14,11 @@ pub(super) struct Assignment<'a> {
 
 impl Assignment<'_> {
     /// Parses the value as a boolean, in any spelling that systemd and the shell use.
-    pub(super) fn yes_or_no(&self) -> Option<bool> {
+    pub(super) fn yes_or_no(&self) -> Result<bool, BadLine> {
         match self.value.to_ascii_lowercase().as_str() {
-            "1" | "yes" | "true" | "on" => Some(true),
-            "0" | "no" | "false" | "off" => Some(false),
-            _ => None,
+            "1" | "yes" | "true" | "on" => Ok(true),
+            "0" | "no" | "false" | "off" => Ok(false),
+            _ => Err(BadLine::new(self.line, "it is neither yes nor no")),
         }
     }
 }

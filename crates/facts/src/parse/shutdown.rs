@@ -28,12 +28,7 @@ pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
                 known = true;
                 scheduled.mode = Some(ShutdownMode::from_word(found.value));
             }
-            "WARN_WALL" => {
-                scheduled.warns = found.yes_or_no();
-                if scheduled.warns.is_none() {
-                    bad_lines.push(BadLine::new(found.line, "it is neither yes nor no"));
-                }
-            }
+            "WARN_WALL" => scheduled.warns = bad_lines.keep(found.yes_or_no()),
             "WALL_MESSAGE" if !found.value.is_empty() => {
                 scheduled.message = Some(unescaped(found.value));
             }

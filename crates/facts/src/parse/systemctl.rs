@@ -115,7 +115,7 @@ pub fn list_jobs(text: &str) -> Result<Parsed<Option<Jobs>>, Unreadable> {
     }
 }
 
-fn says_systemd_is_not_init(text: &str) -> bool {
+pub(super) fn says_systemd_is_not_init(text: &str) -> bool {
     text.lines().any(|line| line.starts_with(NOT_HERE))
 }
 

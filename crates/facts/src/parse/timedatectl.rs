@@ -2,12 +2,13 @@
 //! src/timedate/timedatectl.c).
 
 use super::assignments::assignments;
+use crate::parse::systemctl::says_systemd_is_not_init;
 use crate::system::clock::Clock;
-use crate::text::{BadLine, BadLines, Parsed, Unreadable};
+use crate::text::{BadLines, Parsed, Unreadable};
 
 /// Parses the output. The value is `None` if systemd is not this node's init.
 pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
-    if text.lines().any(says_systemd_is_not_init) {
+    if says_systemd_is_not_init(text) {
         return Ok(BadLines::default().with(None));
     }
     let Some(found) = assignments(text).find(|found| found.key == "NTPSynchronized") else {
@@ -16,17 +17,11 @@ pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
         }));
     };
     let mut bad_lines = BadLines::default();
-    let read = found.yes_or_no();
-    let read = read.ok_or_else(|| BadLine::new(found.line, "it is neither yes nor no"));
-    let synchronised = bad_lines.keep(read);
+    let synchronised = bad_lines.keep(found.yes_or_no());
     Ok(bad_lines.with(Some(Clock {
         synchronised,
         chrony: None,
     })))
-}
-
-fn says_systemd_is_not_init(line: &str) -> bool {
-    line.starts_with("System has not been booted with systemd as init system")
 }
 
 #[cfg(test)]

@@ -185,7 +185,11 @@ fn planned_ports(
         };
         let port = match known.get(name) {
             Some(&port) => port.clone(),
-            None => new_port(link),
+            None => BondPort {
+                speed_mbps: link.speed_mbps,
+                duplex: link.duplex.clone(),
+                ..BondPort::new(link.name.clone())
+            },
         };
         ports.insert(name, port);
     }
@@ -193,22 +197,6 @@ fn planned_ports(
     let mut order: Vec<&str> = before.iter().map(|port| port.name.as_str()).collect();
     order.extend_from_slice(change.next.ports(bond));
     in_order(ports, order.into_iter())
-}
-
-fn new_port(link: &Link) -> BondPort {
-    BondPort {
-        name: link.name.clone(),
-        mii_status: None,
-        speed_mbps: link.speed_mbps,
-        duplex: link.duplex.clone(),
-        failures: None,
-        aggregator_id: None,
-        partner_mac: None,
-        actor_churn: None,
-        partner_churn: None,
-        actor_port_state: None,
-        partner_port_state: None,
-    }
 }
 
 /// Sets the state of the bonds and their ports from the planned carriers.

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use self::addressing::Addressing;
 use crate::name::VlanId;
 use crate::network::interfaces::{ConfVlan, Configuration, IncludeLine, Interface};
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
+use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, is_digits, lines, split_word};
 
 /// Parses one interfaces file, without the files that it includes.
 pub fn parse(file: &str, text: &str) -> Result<Parsed<Configuration>, Unreadable> {
@@ -270,19 +270,10 @@ fn has_unsupported_syntax(text: &str) -> bool {
     }
 }
 
-/// The first word and what follows it.
-fn split_word(text: &str) -> (&str, &str) {
-    match text.split_once(char::is_whitespace) {
-        Some((word, rest)) => (word, rest.trim()),
-        None => (text, ""),
-    }
-}
-
 /// Derives the VLAN from the name: `bond0.30` is VLAN 30 on `bond0`. `bond0.30:1` is only an alias.
 fn vlan_by_name(name: &str) -> Option<ConfVlan> {
     let (device, id) = name.rsplit_once('.')?;
-    let is_number = !id.is_empty() && id.bytes().all(|digit| digit.is_ascii_digit());
-    if !is_number || device.is_empty() {
+    if !is_digits(id) || device.is_empty() {
         return None;
     }
 

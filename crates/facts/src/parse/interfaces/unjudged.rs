@@ -6,6 +6,7 @@ use super::addressing::{parse_address, parse_prefix_len};
 use super::details::{parse_bond_mode, parse_flag};
 use super::hooks;
 use crate::network::bond::BondMode;
+use crate::network::bridge::fnv1a;
 use crate::network::interfaces::{ConfOption, Details, OvsType};
 
 /// The maximum length of a quoted key or value.
@@ -125,16 +126,8 @@ fn record(details: &mut Details, key: &str, shown: &str, whole: &str) {
 
     details.unjudged.push(ConfOption {
         key: key.chars().take(MAX_CHARS).collect(),
-        checksum: (value != whole).then(|| checksum(&whole)),
+        // The hash shows an edit, and is too short to give the text away.
+        checksum: (value != whole).then(|| fnv1a(whole.as_bytes())),
         value,
     });
-}
-
-/// Returns the text's 32-bit FNV-1a hash. It shows an edit, and is too short to give the text away.
-fn checksum(text: &str) -> u32 {
-    let mut hash: u32 = 0x811c_9dc5;
-    for byte in text.bytes() {
-        hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    }
-    hash
 }

@@ -9,7 +9,7 @@
 mod table;
 
 use crate::corosync::{Corosync, Member, Qdevice};
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines, unended_line};
+use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines, split_word, unended_line};
 
 use table::{MemberRow, MemberTable};
 
@@ -118,7 +118,7 @@ impl QuorumtoolParser {
             "Total votes" => corosync.total_votes = Some(line.number(value, "the vote count")?),
             // The value is `5` or `5 Activity blocked`.
             "Quorum" => {
-                let (votes, _) = table::split_word(value);
+                let (votes, _) = split_word(value);
                 corosync.quorum = Some(line.number(votes, "the vote count")?);
             }
             "Flags" => {

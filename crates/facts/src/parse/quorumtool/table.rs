@@ -6,7 +6,7 @@
 use core::net::{IpAddr, Ipv6Addr};
 
 use super::{CUT, Member, Qdevice};
-use crate::text::{BadLine, Line};
+use crate::text::{BadLine, Line, is_digits, split_word};
 
 /// One line of the table. A `BadLine` beside a row says that one of its cells could not be read.
 pub(super) enum MemberRow {
@@ -247,13 +247,6 @@ fn parse_node_id_or_zero(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
     read.map_err(|_| BadLine::new(line, "the node id is not a number from 1 to 4294967295"))
 }
 
-/// The first word, and what follows it without the blanks between.
-pub(super) fn split_word(text: &str) -> (&str, &str) {
-    let text = text.trim();
-    text.split_once(char::is_whitespace)
-        .map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
-}
-
 /// Removes a trailing `(local)`, and returns whether it was there.
 fn strip_local_mark(cell: &str) -> (&str, bool) {
     cell.trim()
@@ -264,10 +257,6 @@ fn strip_local_mark(cell: &str) -> (&str, bool) {
 fn looks_like_qdevice_flags(word: &str) -> bool {
     let flags = ["A", "NA", "V", "NV", "MW", "NMW", "NR", "NW"];
     word.split(',').all(|flag| flags.contains(&flag))
-}
-
-fn is_digits(word: &str) -> bool {
-    !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Whether the word looks like a decimal or hexadecimal node id.
