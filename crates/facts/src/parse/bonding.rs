@@ -186,7 +186,9 @@ impl<'a> BondParser<'a> {
         if self.bond.slaves.is_empty() {
             return Err(BadLine::new(line, ORPHAN));
         }
-        self.section = section;
+        if !matches!(self.section, BondSection::NamelessPort) {
+            self.section = section;
+        }
         Ok(true)
     }
 
@@ -409,6 +411,14 @@ mod tests {
         assert_eq!(parsed.value.slaves.len(), 1);
         assert_eq!(parsed.value.slaves[0].mii_status, Some(MiiStatus::Up));
         assert_eq!(parsed.bad_lines[0].line_number, 3);
+    }
+
+    #[test]
+    fn lacp_details_of_an_ignored_port_are_ignored() {
+        let text = "Slave Interface: eno1\nSlave Interface: not a name at all\n\
+                    details actor lacp pdu:\n    port state: 63\n";
+        let bond = parse(name(), text).unwrap().value;
+        assert_eq!(bond.slaves[0].actor_port_state, None);
     }
 
     #[test]
