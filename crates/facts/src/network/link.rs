@@ -3,6 +3,7 @@
 
 use core::net::IpAddr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::name::hardware_address::HardwareAddress;
@@ -151,6 +152,14 @@ pub struct Address {
     pub peer: Option<IpAddr>,
     /// The address's scope: `global`, `link`, `host`, `site`, or a number.
     pub scope: Option<String>,
+}
+
+impl Address {
+    /// The network that the address connects to.
+    pub fn network(&self) -> Option<IpNet> {
+        let network = IpNet::new(self.peer.unwrap_or(self.address), self.prefix_len?);
+        Some(network.ok()?.trunc())
+    }
 }
 
 /// The driver's counters.

@@ -71,10 +71,8 @@ impl<'a> NodeView<'a> {
                 view.vlans.insert((parent, id.get()), link);
             }
 
-            for address in link.addresses.iter().flatten() {
-                if !matches!(address.scope.as_deref(), Some("link" | "host")) {
-                    view.addresses.push((link, address));
-                }
+            for address in link.global_addresses() {
+                view.addresses.push((link, address));
             }
         }
         view
@@ -208,17 +206,11 @@ impl<'a> NodeView<'a> {
         }
 
         for interface in &self.configuration?.applied().interfaces {
-            let Some(details) = interface
-                .details
-                .as_ref()
-                .filter(|details| interface.auto && !details.stays_down)
-            else {
-                continue;
-            };
-            for own in &details.addresses {
+            let details = interface.details.iter().filter(|_| comes_up(interface));
+            for own in details.flat_map(|details| &details.addresses) {
                 let subnet = own
                     .prefix_len
-                    .and_then(|length| ipnet::IpNet::new(own.address, length).ok());
+                    .and_then(|length| IpNet::new(own.address, length).ok());
                 let is_lost = self.interfaces_with(own.address).next().is_none();
                 if is_lost && subnet.is_some_and(|subnet| subnet.contains(&other)) {
                     return Some((&interface.name, own.address));
@@ -234,13 +226,7 @@ impl<'a> NodeView<'a> {
             .configuration
             .into_iter()
             .flat_map(|files| &files.interfaces);
-        all.filter(|interface| {
-            interface.auto
-                && !interface
-                    .details
-                    .as_ref()
-                    .is_some_and(|details| details.stays_down)
-        })
+        all.filter(|interface| comes_up(interface))
     }
 
     /// Returns the next hops of the most specific route that `applies` accepts, and those of the
@@ -281,15 +267,17 @@ impl<'a> NodeView<'a> {
     }
 }
 
+fn comes_up(interface: &Interface) -> bool {
+    let details = interface.details.as_ref();
+    interface.auto && details.is_none_or(|details| !details.stays_down)
+}
+
 fn is_default(route: &Route) -> bool {
     route.destination.prefix_len() == 0
 }
 
 /// Whether `other` is in the network of `address`.
 pub fn covers(address: &Address, other: IpAddr) -> bool {
-    let base = address.peer.unwrap_or(address.address);
-    let network = address
-        .prefix_len
-        .and_then(|len| IpNet::new(base, len).ok());
+    let network = address.network();
     network.is_some_and(|network| network.contains(&other))
 }

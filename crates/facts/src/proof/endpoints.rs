@@ -13,7 +13,6 @@ use crate::name::{IfaceName, NodeName, VlanId};
 use crate::network::PathState;
 use crate::network::bond::is_passing;
 use crate::network::link::Link;
-use crate::network::planned::Running;
 use crate::network::stack::{Failover, Stack, StackPort};
 use crate::network::view::NodeView;
 use crate::proxmox::guests::Guest;
@@ -88,15 +87,8 @@ impl Endpoint {
 }
 
 fn node_view(facts: &impl Facts) -> Option<NodeView<'_>> {
-    let running = Running {
-        links: facts.links()?,
-        bonds: facts.bonds().map_or(&[], Vec::as_slice),
-        bridges: facts.bridges().map_or(&[], Vec::as_slice),
-        ovs: facts.ovs(),
-        routes: facts.routes(),
-    };
     let configuration = facts.interfaces().and_then(|files| files.current.as_ref());
-    Some(NodeView::new(&running, configuration))
+    Some(NodeView::new(&facts.running_network()?, configuration))
 }
 
 fn addresses_with_prefix<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {

@@ -31,6 +31,7 @@ use crate::network::interfaces::Interfaces;
 use crate::network::link::Link;
 use crate::network::lldp::Neighbour;
 use crate::network::ovs::Ovs;
+use crate::network::planned::Running;
 use crate::network::routes::Routes;
 use crate::proxmox::ceph::Ceph;
 use crate::proxmox::certificate::Certificate;
@@ -231,6 +232,17 @@ macro_rules! families {
             /// Returns the configured storages, or none if they are unknown.
             fn known_storages(&self) -> &[StorageConfig] {
                 self.storage().and_then(|all| all.configured.as_deref()).unwrap_or_default()
+            }
+
+            /// Returns the node's network as it runs. `None` if its interfaces are unknown.
+            fn running_network(&self) -> Option<Running<'_>> {
+                Some(Running {
+                    links: self.links()?,
+                    bonds: self.bonds().map_or(&[], Vec::as_slice),
+                    bridges: self.bridges().map_or(&[], Vec::as_slice),
+                    ovs: self.ovs(),
+                    routes: self.routes(),
+                })
             }
 
             /// Returns the interfaces, or none if they are unknown.

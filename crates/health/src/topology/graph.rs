@@ -197,16 +197,6 @@ impl<'a> Reporter<'a> {
             && running_guests(self).all(|guest| guest.config.is_some())
     }
 
-    fn running_network(&self) -> Option<Running<'_>> {
-        Some(Running {
-            links: self.links()?,
-            bonds: self.bonds().map_or(&[], Vec::as_slice),
-            bridges: self.bridges().map_or(&[], Vec::as_slice),
-            ovs: self.ovs(),
-            routes: self.routes(),
-        })
-    }
-
     /// Returns the links without the alternative names that ifupdown2 cannot resolve.
     fn without_unresolved_altnames<'l>(&self, links: &'l [Link]) -> Cow<'l, [Link]> {
         let mut links = Cow::Borrowed(links);

@@ -25,12 +25,6 @@ fn is_global(address: &Address) -> bool {
         .is_none_or(|scope| scope == "global")
 }
 
-/// The network that the address connects to.
-pub(super) fn connected_network(address: &Address) -> Option<IpNet> {
-    let network = IpNet::new(address.peer.unwrap_or(address.address), address.prefix_len?);
-    Some(network.ok()?.trunc())
-}
-
 fn max_prefix_len(address: IpAddr) -> u8 {
     IpNet::from(address).prefix_len()
 }

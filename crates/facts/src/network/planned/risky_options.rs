@@ -194,7 +194,7 @@ fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<RiskyOption
     let mut networks: BTreeMap<_, BTreeMap<&str, _>> = BTreeMap::new();
     for (&name, link) in &links.by_name {
         for address in addresses::global_addresses(link) {
-            if let Some(network) = addresses::connected_network(address) {
+            if let Some(network) = address.network() {
                 let members = networks.entry(network).or_default();
                 members.insert(name, address.address);
             }
@@ -206,9 +206,7 @@ fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<RiskyOption
         for (name, address) in &members {
             let running = change.running.link(name).into_iter();
             let mut before = running.flat_map(addresses::global_addresses);
-            if members.len() > 1
-                && !before.any(|old| addresses::connected_network(old) == Some(network))
-            {
+            if members.len() > 1 && !before.any(|old| old.network() == Some(network)) {
                 let option =
                     ConfOption::new("address", format!("{address}/{}", network.prefix_len()));
                 risky_options.push(RiskyOption::new(name, option, OptionRisk::RivalRoute));

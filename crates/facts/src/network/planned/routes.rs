@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 
 use super::Change;
-use super::addresses::{connected_network, global_addresses};
+use super::addresses::global_addresses;
 use super::files::{Files, Kind};
 use super::links::Links;
 use crate::name::IfaceName;
 use crate::network::interfaces::{ConfRoute, Interface};
-use crate::network::link::Link;
+use crate::network::link::{Address, Link};
 use crate::network::routes::{Lookup, NextHop, Route, RouteOrigin, Routes};
 
 /// The networks that each interface reaches without a gateway.
@@ -27,7 +27,7 @@ impl<'a> Networks<'a> {
         let mut networks = Self::default();
         for link in links.filter(|link| link.admin_up != Some(false)) {
             let name = link.name.as_str();
-            for network in global_addresses(link).filter_map(connected_network) {
+            for network in global_addresses(link).filter_map(Address::network) {
                 networks.interfaces.entry(network).or_default().insert(name);
                 networks.addressed.insert((name, network.addr().is_ipv6()));
             }
