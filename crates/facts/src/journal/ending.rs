@@ -116,7 +116,7 @@ fn crash_dump(next: &[JournalEvent]) -> Option<&JournalEvent> {
 }
 
 /// Returns the last watchdog alarm, unless the watchdog was fed afterwards.
-fn unresolved_watchdog_alarm(lines: &[JournalEvent]) -> Option<&JournalEvent> {
+pub(super) fn unresolved_watchdog_alarm(lines: &[JournalEvent]) -> Option<&JournalEvent> {
     let last = lines
         .iter()
         .rfind(|line| line.is_alarm() || line.means(&Meaning::WatchdogIsFed))?;

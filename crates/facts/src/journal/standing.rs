@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use super::ending::unresolved_watchdog_alarm;
 use super::{Journal, JournalEvent, Meaning, track_distress};
 use crate::name::IfaceName;
 
@@ -90,23 +91,18 @@ impl Journal {
     /// oldest first. The lines of [`Self::loops`] and [`Self::distress`] follow, so that they never
     /// displace an alarm.
     pub fn active_events(&self) -> Vec<&JournalEvent> {
-        let mut alarm_index = None;
-        let mut hung_cards: BTreeSet<&IfaceName> = BTreeSet::new();
-        for (index, event) in self.events.iter().enumerate() {
-            if event.is_alarm() {
-                alarm_index = Some(index);
-            } else if event.meaning == Some(Meaning::WatchdogIsFed) {
-                alarm_index = None;
-            }
-            if event.meaning == Some(Meaning::CardHung) {
-                hung_cards.extend(event.card.as_ref());
-            }
-        }
+        let alarm = unresolved_watchdog_alarm(&self.events);
+        let hangs = self
+            .events
+            .iter()
+            .filter(|event| event.means(&Meaning::CardHung));
+        let hung_cards = BTreeSet::from_iter(hangs.filter_map(|event| event.card.as_ref()));
 
         let mut active_events: Vec<&JournalEvent> = Vec::new();
-        for (index, event) in self.events.iter().enumerate() {
+        for event in &self.events {
+            let is_alarm = alarm.is_some_and(|alarm| std::ptr::eq(alarm, event));
             let card = event.of_hanging_card();
-            if alarm_index == Some(index) || card.is_some_and(|card| hung_cards.contains(card)) {
+            if is_alarm || card.is_some_and(|card| hung_cards.contains(card)) {
                 active_events.push(event);
             }
         }
