@@ -4,7 +4,7 @@
 //! resource mappings in `/etc/pve/mapping` (pve-guest-common 6.0.16, PVE/Mapping).
 
 use crate::name::NodeName;
-use crate::parse::section_config::{Section, flag, properties, property, sections};
+use crate::parse::section_config::{Section, flag, properties, property, read_sections};
 use crate::proxmox::guests::DeviceKind;
 use crate::proxmox::ha_config::{
     Affinity, Datacenter, DeviceMapping, HaGroup, HaResource, HaRule, HaRuleKind, RequestedState,
@@ -22,56 +22,45 @@ const MAX_MAPPINGS: usize = 1024;
 const MAX_UNKNOWN: usize = 16;
 
 pub fn parse_resources(text: &str) -> Result<Parsed<Vec<HaResource>>, Unreadable> {
-    let mut bad_lines = BadLines::default();
-    let mut resources = Vec::new();
-    for section in sections(text, &mut bad_lines)? {
+    read_sections(text, |section, _| {
         let is_guest = matches!(section.kind, "vm" | "ct");
-        resources.push(HaResource {
+        HaResource {
             id: format!("{}:{}", section.kind, section.id),
             group: section.text("group"),
             state: section.text("state").map(RequestedState::from),
-            unknown: unknown_settings(&section, is_guest, is_known_resource_option),
-        });
-    }
-    Ok(bad_lines.with(resources))
+            unknown: unknown_settings(section, is_guest, is_known_resource_option),
+        }
+    })
 }
 
 pub fn parse_groups(text: &str) -> Result<Parsed<Vec<HaGroup>>, Unreadable> {
-    let mut bad_lines = BadLines::default();
-    let mut groups = Vec::new();
-    for section in sections(text, &mut bad_lines)? {
-        groups.push(HaGroup {
-            id: section.id.to_owned(),
-            nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
-            restricted: section.flag("restricted", &mut bad_lines) == Some(true),
-            unknown: unknown_settings(&section, section.kind == "group", is_known_group_option),
-        });
-    }
-    Ok(bad_lines.with(groups))
+    read_sections(text, |section, bad_lines| HaGroup {
+        id: section.id.to_owned(),
+        nodes: section.nodes("nodes", bad_lines).unwrap_or_default(),
+        restricted: section.flag("restricted", bad_lines) == Some(true),
+        unknown: unknown_settings(section, section.kind == "group", is_known_group_option),
+    })
 }
 
 pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
-    let mut bad_lines = BadLines::default();
-    let mut rules = Vec::new();
-    for section in sections(text, &mut bad_lines)? {
+    read_sections(text, |section, bad_lines| {
         let kind = HaRuleKind::from_word(section.kind);
         let is_known = !matches!(kind, HaRuleKind::Other(_));
-        rules.push(HaRule {
+        HaRule {
             id: section.id.to_owned(),
             resources: section.list("resources"),
             // HA only asks whether the option exists, so `disable 0` disables too (`foreach_rule`
             // in PVE/HA/Rules.pm).
-            disabled: section.flag("disable", &mut bad_lines).is_some(),
-            nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
-            strict: section.flag("strict", &mut bad_lines) == Some(true),
+            disabled: section.flag("disable", bad_lines).is_some(),
+            nodes: section.nodes("nodes", bad_lines).unwrap_or_default(),
+            strict: section.flag("strict", bad_lines) == Some(true),
             affinity: section.text("affinity").map(Affinity::from),
-            unknown: unknown_settings(&section, is_known, |key, value| {
+            unknown: unknown_settings(section, is_known, |key, value| {
                 is_known_rule_option(&kind, key, value)
             }),
             kind,
-        });
-    }
-    Ok(bad_lines.with(rules))
+        }
+    })
 }
 
 /// Quotes the header of a section of an unknown type, or else the options that are not known.

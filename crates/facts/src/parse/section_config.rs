@@ -5,7 +5,7 @@
 //! indented, each a key with an optional value. An option without a value sets a flag.
 
 use crate::name::NodeName;
-use crate::text::{BadLine, BadLines, Line, Unreadable, lines};
+use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// How many sections of one file are kept.
 const MAX_SECTIONS: usize = 4096;
@@ -21,10 +21,7 @@ pub(super) struct Section<'a> {
 
 /// Parses the sections of a file. An empty file is valid, as in Proxmox VE. A text with other
 /// content before its first section is rejected.
-pub(super) fn sections<'a>(
-    text: &'a str,
-    bad_lines: &mut BadLines,
-) -> Result<Vec<Section<'a>>, Unreadable> {
+fn sections<'a>(text: &'a str, bad_lines: &mut BadLines) -> Result<Vec<Section<'a>>, Unreadable> {
     let mut sections: Vec<Section<'_>> = Vec::new();
     let mut is_in_section = false;
     for line in lines(text) {
@@ -56,6 +53,19 @@ pub(super) fn sections<'a>(
         }
     }
     Ok(sections)
+}
+
+/// Reads each section of a file with `read`.
+pub(super) fn read_sections<T>(
+    text: &str,
+    read: impl Fn(&Section<'_>, &mut BadLines) -> T,
+) -> Result<Parsed<Vec<T>>, Unreadable> {
+    let mut bad_lines = BadLines::default();
+    let mut values = Vec::new();
+    for section in sections(text, &mut bad_lines)? {
+        values.push(read(&section, &mut bad_lines));
+    }
+    Ok(bad_lines.with(values))
 }
 
 fn parse_section_header(line: Line<'_>) -> Option<(&str, &str)> {

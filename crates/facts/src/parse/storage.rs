@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use crate::name::NodeName;
 use crate::parse::json::{Fields, parse_object};
-use crate::parse::section_config::{Section, properties, sections};
+use crate::parse::section_config::{Section, properties, read_sections};
 use crate::proxmox::storage::{
     ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen,
 };
@@ -40,12 +40,7 @@ pub const READ_OPTIONS: &[&str] = &[
 
 /// Reads `storage.cfg`.
 pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
-    let mut bad_lines = BadLines::default();
-    let mut storages = Vec::new();
-    for section in sections(text, &mut bad_lines)? {
-        storages.push(read_storage(&section, &mut bad_lines));
-    }
-    Ok(bad_lines.with(storages))
+    read_sections(text, read_storage)
 }
 
 fn read_storage(section: &Section<'_>, bad_lines: &mut BadLines) -> StorageConfig {
@@ -139,24 +134,21 @@ fn read_rrd_line(line: Line<'_>) -> Result<StorageSeen, BadLine> {
 /// Reads `replication.cfg`. The default schedule is that of `job_status` in
 /// PVE/ReplicationState.pm.
 pub fn parse_replication(text: &str) -> Result<Parsed<Vec<ReplicationJob>>, Unreadable> {
-    let mut bad_lines = BadLines::default();
-    let mut jobs = Vec::new();
-    for section in sections(text, &mut bad_lines)? {
+    read_sections(text, |section, bad_lines| {
         let guest = section.id.split('-').next().and_then(|id| id.parse().ok());
-        jobs.push(ReplicationJob {
+        ReplicationJob {
             id: section.id.to_owned(),
             guest,
-            target: section.node("target", &mut bad_lines),
-            source: section.node("source", &mut bad_lines),
-            disabled: section.flag("disable", &mut bad_lines) == Some(true),
+            target: section.node("target", bad_lines),
+            source: section.node("source", bad_lines),
+            disabled: section.flag("disable", bad_lines) == Some(true),
             removed: section.text("remove_job").is_some(),
             interval_minutes: interval_minutes(
                 section.text("schedule").as_deref().unwrap_or("*/15"),
             ),
             state: ReplicationState::default(),
-        });
-    }
-    Ok(bad_lines.with(jobs))
+        }
+    })
 }
 
 /// Returns an upper bound for the time between two events of a schedule such as `*/5`, `2,22:30` or
