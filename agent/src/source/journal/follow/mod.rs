@@ -35,7 +35,7 @@ use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 use facts::journal::{Journal, JournalEvent};
-use facts::parse::journal::{OneOrMany, attribute_volume, parse_line};
+use facts::parse::journal::{JournalEntry, attribute_volume, parse_line};
 use facts::report::reading::Reading;
 use facts::text::Unreadable;
 
@@ -228,7 +228,7 @@ fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
 }
 
 /// Parses one line of journalctl's output, and looks up the volume that it is about.
-fn parse_entry(line: &str) -> Result<OneOrMany, Unreadable> {
+fn parse_entry(line: &str) -> Result<JournalEntry, Unreadable> {
     let mut entry = parse_line(line)?;
     if let Some(event) = &mut entry.event {
         attribute_volume(event, |device| {

@@ -29,7 +29,7 @@ const NO_ENTRIES: &str = "-- No entries --";
 
 /// One entry from any program.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OneOrMany {
+pub struct JournalEntry {
     /// The journal's unique id and position of the entry.
     pub cursor: Option<String>,
     pub time: Option<Timestamp>,
@@ -39,7 +39,7 @@ pub struct OneOrMany {
 }
 
 /// Reads one line, which is one entry.
-pub fn parse_line(line: &str) -> Result<OneOrMany, Unreadable> {
+pub fn parse_line(line: &str) -> Result<JournalEntry, Unreadable> {
     if line.len() > MAX_LINE_BYTES {
         return Err(Unreadable::foreign(line));
     }
@@ -48,7 +48,7 @@ pub fn parse_line(line: &str) -> Result<OneOrMany, Unreadable> {
     let time = entry.time;
     let is_from_kernel = entry.is_from_kernel();
     let event = entry.into_event();
-    Ok(OneOrMany {
+    Ok(JournalEntry {
         cursor,
         time,
         is_from_kernel,

@@ -15,7 +15,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
-use facts::parse::journal::{FIELDS, MAX_LINE_BYTES, OneOrMany, programs};
+use facts::parse::journal::{FIELDS, JournalEntry, MAX_LINE_BYTES, programs};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use nix::time::{ClockId, clock_gettime};
@@ -494,7 +494,12 @@ impl JournalReader {
 
     /// Reports an entry unless it was reported before, queues it for the spool, and advances the
     /// cursor.
-    fn accept_entry(&mut self, mut entry: OneOrMany, cursor: &Cursor, pass: &mut JournalRun<'_>) {
+    fn accept_entry(
+        &mut self,
+        mut entry: JournalEntry,
+        cursor: &Cursor,
+        pass: &mut JournalRun<'_>,
+    ) {
         let is_new = !pass.is_catching_up || !self.has_seen(cursor);
         if self.unreadable + self.too_long > 0 {
             self.record_unreadable(cursor, is_new, pass.is_storing);
