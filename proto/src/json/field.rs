@@ -7,41 +7,25 @@ use serde_json::Value;
 
 /// A plain, `optional` or `repeated` field with values of type `T`.
 pub(crate) trait ProtoField<T> {
-    /// Serializes the field with `convert` applied to each value.
-    fn serialize_as<U: Serialize, S: Serializer>(
-        &self,
-        convert: impl Fn(&T) -> U,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error>;
+    /// Returns the field with `convert` applied to each value.
+    fn converted<U: Serialize>(&self, convert: impl Fn(&T) -> U) -> impl Serialize;
 }
 
 impl<T> ProtoField<T> for T {
-    fn serialize_as<U: Serialize, S: Serializer>(
-        &self,
-        convert: impl Fn(&T) -> U,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        convert(self).serialize(serializer)
+    fn converted<U: Serialize>(&self, convert: impl Fn(&T) -> U) -> impl Serialize {
+        convert(self)
     }
 }
 
 impl<T> ProtoField<T> for Option<T> {
-    fn serialize_as<U: Serialize, S: Serializer>(
-        &self,
-        convert: impl Fn(&T) -> U,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        self.as_ref().map(convert).serialize(serializer)
+    fn converted<U: Serialize>(&self, convert: impl Fn(&T) -> U) -> impl Serialize {
+        self.as_ref().map(convert)
     }
 }
 
 impl<T> ProtoField<T> for Vec<T> {
-    fn serialize_as<U: Serialize, S: Serializer>(
-        &self,
-        convert: impl Fn(&T) -> U,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.iter().map(convert))
+    fn converted<U: Serialize>(&self, convert: impl Fn(&T) -> U) -> impl Serialize {
+        Vec::from_iter(self.iter().map(convert))
     }
 }
 
@@ -51,10 +35,8 @@ pub(crate) fn word<E: TryFrom<i32> + Default + Serialize, S: Serializer>(
     field: &impl ProtoField<i32>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    field.serialize_as(
-        |number| E::try_from(*number).unwrap_or_default(),
-        serializer,
-    )
+    let words = field.converted(|number| E::try_from(*number).unwrap_or_default());
+    words.serialize(serializer)
 }
 
 /// Serializes Unix milliseconds as an RFC 3339 time.
@@ -62,7 +44,8 @@ pub(crate) fn unix_ms<S: Serializer>(
     field: &impl ProtoField<i64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    field.serialize_as(|ms| clamped_timestamp(*ms), serializer)
+    let times = field.converted(|ms| clamped_timestamp(*ms));
+    times.serialize(serializer)
 }
 
 /// Serializes Unix seconds as an RFC 3339 time.
@@ -70,10 +53,8 @@ pub(crate) fn unix_s<S: Serializer>(
     field: &impl ProtoField<i64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    field.serialize_as(
-        |seconds| clamped_timestamp(seconds.saturating_mul(1000)),
-        serializer,
-    )
+    let times = field.converted(|seconds| clamped_timestamp(seconds.saturating_mul(1000)));
+    times.serialize(serializer)
 }
 
 /// Clamps a time to the years that RFC 3339 can express.
@@ -88,7 +69,7 @@ pub(crate) fn embedded<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let parse = |text: &String| serde_json::from_str(text).unwrap_or_else(|_| Value::from(&**text));
-    field.serialize_as(parse, serializer)
+    field.converted(parse).serialize(serializer)
 }
 
 /// Serializes bytes as hexadecimal digits.
@@ -96,5 +77,6 @@ pub(crate) fn hex<S: Serializer>(
     field: &impl ProtoField<Vec<u8>>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    field.serialize_as(|bytes| crate::hex::to_hex(bytes), serializer)
+    let digits = field.converted(|bytes| crate::hex::to_hex(bytes));
+    digits.serialize(serializer)
 }
