@@ -18,14 +18,11 @@ impl ConnectionLost {
     /// Returns `None` for a status sent by the peer. Only a transport failure has a `source`.
     pub fn from_status(status: &Status) -> Option<Self> {
         let first = status.source()?;
-        let mut why = None;
-        let mut cause = Some(first);
-        while let Some(error) = cause {
-            if let Some(error) = error.downcast_ref::<io::Error>() {
-                why = Some(error.to_string());
-            }
-            cause = error.source();
-        }
+        let causes = std::iter::successors(Some(first), |&error| error.source());
+        let innermost = causes
+            .filter_map(|error| error.downcast_ref::<io::Error>())
+            .last();
+        let why = innermost.map(io::Error::to_string);
         Some(Self { why })
     }
 }

@@ -156,19 +156,13 @@ const PREFIX: &str = "FAMILY_";
 
 /// Converts the protobuf enum number of a kind of fact.
 pub fn family(number: i32) -> Result<Family, BadFact> {
-    let unknown = BadFact::UnknownFamily { number };
-    let Ok(wire) = v1::Family::try_from(number) else {
-        return Err(unknown);
-    };
-    let Some(key) = wire.as_str_name().strip_prefix(PREFIX) else {
-        return Err(unknown);
-    };
-
+    let wire = v1::Family::try_from(number).unwrap_or(v1::Family::Unspecified);
+    let key = wire.as_str_name().trim_start_matches(PREFIX);
     Family::ALL
         .iter()
         .copied()
         .find(|family| family.key().eq_ignore_ascii_case(key))
-        .ok_or(unknown)
+        .ok_or(BadFact::UnknownFamily { number })
 }
 
 pub fn family_to_wire(family: Family) -> v1::Family {
