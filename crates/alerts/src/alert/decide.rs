@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::planner::{AlertInput, Update, plan_updates};
+use super::planner::{AlertInput, plan_updates};
 use super::policy::Policy;
 use super::progress::due_rollout_message;
 use super::unsent::give_up_overdue;
@@ -74,18 +74,18 @@ fn problem_messages(
 }
 
 /// Adds `update` to the messages. Identical updates for several receivers become one message.
-fn add_update(messages: &mut Vec<PendingMessage>, receiver: &str, update: Update) {
-    if let Some(same) = messages.iter_mut().find(|queued| update.is_same_as(queued)) {
-        same.to.insert(receiver.to_owned());
-        return;
+fn add_update(messages: &mut Vec<PendingMessage>, receiver: &str, mut update: PendingMessage) {
+    for queued in messages.iter_mut() {
+        if queued.head == update.head
+            && queued.members == update.members
+            && queued.ends_quietly == update.ends_quietly
+            && queued.message == update.message
+        {
+            queued.to.insert(receiver.to_owned());
+            return;
+        }
     }
 
-    messages.push(PendingMessage {
-        id: 0,
-        to: BTreeSet::from([receiver.to_owned()]),
-        head: update.head,
-        members: update.members,
-        ends_quietly: update.ends_quietly,
-        message: update.message,
-    });
+    update.to.insert(receiver.to_owned());
+    messages.push(update);
 }

@@ -9,10 +9,10 @@
 
 use std::collections::BTreeSet;
 
+use super::AlertInput;
 use super::policy::Route;
 use crate::problem::wait::has_outlasted_delay;
-use crate::problem::{FindingRecord, Number, Problems, RecordGroup, RecordId};
-use judge::finding::Finding;
+use crate::problem::{FindingRecord, Number, RecordGroup, RecordId};
 use judge::rule::Urgency;
 
 /// The finding that a receiver's message about one finding group is mainly about.
@@ -33,11 +33,7 @@ pub(super) struct LeadSelector<'a> {
     pub(super) muted: &'a BTreeSet<RecordId>,
     /// The findings that the receiver was alerted about, in message threads that are still open.
     pub(super) in_threads: BTreeSet<RecordId>,
-    pub(super) problems: &'a Problems,
-    pub(super) findings: &'a [Finding],
-    /// The name and the id of the cluster.
-    pub(super) cluster: [&'a str; 2],
-    pub(super) unix_ms: i64,
+    pub(super) input: &'a AlertInput<'a>,
 }
 
 impl<'a> LeadSelector<'a> {
@@ -51,7 +47,7 @@ impl<'a> LeadSelector<'a> {
     /// Returns the problems whose cluster-wide findings are all muted or match no route.
     pub(super) fn suppressed_cluster_wide(&self) -> BTreeSet<Number> {
         let (mut all, mut routed) = (BTreeSet::new(), BTreeSet::new());
-        for record in self.problems.open() {
+        for record in self.input.problems.open() {
             if !record.is_cluster_wide() {
                 continue;
             }
@@ -108,8 +104,8 @@ impl<'a> LeadSelector<'a> {
             return false;
         }
 
-        let hurt = &record.news(self.findings).hurt;
-        let told = &lead.news(self.findings).hurt;
+        let hurt = &record.news(self.input.findings).hurt;
+        let told = &lead.news(self.input.findings).hurt;
         record.can_follow_from_lost_nodes()
             || hurt.is_empty()
             || hurt.iter().any(|guest| !told.contains(guest))
@@ -118,7 +114,7 @@ impl<'a> LeadSelector<'a> {
     fn newest_harm_unix_ms(&self, group: &RecordGroup<'a>, lead: &FindingRecord) -> Option<i64> {
         let mut newest: Option<i64> = None;
         for effect in &group.effects {
-            let hurts_guests = !effect.news(self.findings).hurt.is_empty();
+            let hurts_guests = !effect.news(self.input.findings).hurt.is_empty();
             if effect.id != lead.id && hurts_guests && self.is_due(effect) {
                 newest = newest.max(Some(effect.since_unix_ms()));
             }
@@ -128,20 +124,22 @@ impl<'a> LeadSelector<'a> {
 
     /// Whether the finding already has a message thread, or has lasted long enough to start one.
     fn is_due(&self, record: &FindingRecord) -> bool {
-        let found = record.finding(self.findings);
+        let found = record.finding(self.input.findings);
         self.in_threads.contains(&record.id)
-            || (has_outlasted_delay(record, found, self.unix_ms) && self.is_still_found(record))
+            || (has_outlasted_delay(record, found, self.input.unix_ms)
+                && self.is_still_found(record))
     }
 
     /// Whether a rule still finds the finding. It stays open for a while after its problem has
     /// disappeared, and must not trigger an alert then. A cable that is out for 5 s opens a
     /// problem, and sends nothing (scenario `guest-cut-off-briefly`).
     fn is_still_found(&self, record: &FindingRecord) -> bool {
-        record.is_history() || record.finding(self.findings).is_some()
+        record.is_history() || record.finding(self.input.findings).is_some()
     }
 
     fn route_for(&self, record: &FindingRecord) -> Option<&'a Route> {
+        let cluster = [self.input.cluster_name, self.input.cluster_id];
         let mut routes = self.routes.iter().copied();
-        routes.find(|route| route.matches(record, self.cluster, self.unix_ms))
+        routes.find(|route| route.matches(record, cluster, self.input.unix_ms))
     }
 }

@@ -59,25 +59,8 @@ pub struct AlertInput<'a> {
     pub unix_ms: i64,
 }
 
-/// A message to be added to one receiver's message thread.
-pub(super) struct Update {
-    pub(super) head: RecordId,
-    pub(super) members: BTreeSet<RecordId>,
-    pub(super) ends_quietly: bool,
-    pub(super) message: Message,
-}
-
-impl Update {
-    /// Whether `queued` has the same content, whoever its receivers are.
-    pub(super) fn is_same_as(&self, queued: &PendingMessage) -> bool {
-        self.head == queued.head
-            && self.members == queued.members
-            && self.ends_quietly == queued.ends_quietly
-            && self.message == queued.message
-    }
-}
-
-/// The next messages for one receiver, at most one for each thread.
+/// The next messages for one receiver, at most one for each thread. They have no id and no
+/// receiver yet.
 pub(super) fn plan_updates(
     alerts: &Alerts,
     receiver: &str,
@@ -86,7 +69,7 @@ pub(super) fn plan_updates(
     page: &str,
     groups: &[RecordGroup<'_>],
     muted: &BTreeSet<RecordId>,
-) -> Vec<Update> {
+) -> Vec<PendingMessage> {
     let mut pending = Vec::from_iter(alerts.pending());
     pending.retain(|queued| queued.to.contains(receiver));
     let critical = pending
@@ -113,10 +96,7 @@ pub(super) fn plan_updates(
         routes,
         muted,
         in_threads,
-        problems: input.problems,
-        findings: input.findings,
-        cluster: [input.cluster_name, input.cluster_id],
-        unix_ms: input.unix_ms,
+        input,
     };
     let planner = Planner {
         muted,
@@ -216,7 +196,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     /// Returns the messages that open, continue or end this receiver's threads, given the current
     /// leads.
-    fn plan(&self, leads: &[Lead<'_>]) -> Vec<Update> {
+    fn plan(&self, leads: &[Lead<'_>]) -> Vec<PendingMessage> {
         let targets = self.assign_threads(leads);
 
         let mut updates = Vec::new();
@@ -278,8 +258,10 @@ impl Planner<'_> {
     }
 
     /// Builds the first message of a new thread.
-    fn open_thread(&self, head: RecordId, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
-        Update {
+    fn open_thread(&self, head: RecordId, leads: &[&Lead<'_>], top: &Lead<'_>) -> PendingMessage {
+        PendingMessage {
+            id: 0,
+            to: BTreeSet::new(),
             head,
             members: leads.iter().map(|lead| lead.record.id).collect(),
             ends_quietly: !top.route.sends_resolved || top.record.is_history(),
@@ -293,7 +275,7 @@ impl Planner<'_> {
         thread: &ThreadView<'_>,
         leads: &[&Lead<'_>],
         top: &Lead<'_>,
-    ) -> Update {
+    ) -> PendingMessage {
         // The end of a cluster-wide finding was announced, so its return is news again (test
         // `cluster_wide_fault_that_returns_after_resolved_notifies`).
         let mut update = self.build_update(MessageKind::Again, thread, top, leads);
@@ -312,7 +294,7 @@ impl Planner<'_> {
         thread: &ThreadView<'_>,
         leads: &[&Lead<'_>],
         top: &Lead<'_>,
-    ) -> Option<Update> {
+    ) -> Option<PendingMessage> {
         let (now, sent) = (self.input.unix_ms, thread.sent);
 
         let worse = leads.iter().filter(|lead| self.is_worse_news(lead, thread));
@@ -666,7 +648,7 @@ impl Planner<'_> {
     }
 
     /// Ends a thread that no lead needs: its findings are over, or are now part of another problem.
-    fn end_thread(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
+    fn end_thread(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<PendingMessage> {
         let mut open = thread.members.clone();
         open.retain(|record| record.is_open());
         let Some(first) = open.first() else {
@@ -722,7 +704,7 @@ impl Planner<'_> {
     }
 
     /// Announces the end of a thread, unless one of its findings is likely to come back once more.
-    fn resolve_thread(&self, thread: &ThreadView<'_>) -> Option<Update> {
+    fn resolve_thread(&self, thread: &ThreadView<'_>) -> Option<PendingMessage> {
         let now = self.input.unix_ms;
         let is_held_back = thread.members.iter().any(|record| {
             record.returns_within(RETURN_MS, now) > 0
@@ -745,7 +727,7 @@ impl Planner<'_> {
         thread: &ThreadView<'_>,
         top: &Lead<'_>,
         leads: &[&Lead<'_>],
-    ) -> Update {
+    ) -> PendingMessage {
         let mut message = self.composer.message(kind, top, leads);
         // Outages that the receiver sees as one begin with the first of them.
         if !thread.sent.is_over
@@ -764,7 +746,7 @@ impl Planner<'_> {
         thread: &ThreadView<'_>,
         leads: &[&Lead<'_>],
         message: Message,
-    ) -> Update {
+    ) -> PendingMessage {
         let now = self.input.unix_ms;
         let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.record.id));
         for record in &thread.members {
@@ -774,7 +756,9 @@ impl Planner<'_> {
             }
         }
 
-        Update {
+        PendingMessage {
+            id: 0,
+            to: BTreeSet::new(),
             head: thread.head,
             members,
             ends_quietly: thread.sent.ends_quietly,
