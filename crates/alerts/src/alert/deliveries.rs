@@ -1,10 +1,8 @@
 //! The delivery history of each finding.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
-use super::{MessageKind, PendingMessage};
+use super::{Alerts, MessageKind, PendingMessage};
 use crate::problem::RecordId;
 
 /// The number of findings whose deliveries are remembered. The newest are kept.
@@ -23,27 +21,35 @@ pub struct AlertDelivery {
     pub failure: Option<String>,
 }
 
-/// The deliveries of each finding, oldest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Deliveries(pub(super) BTreeMap<RecordId, Vec<AlertDelivery>>);
-
-impl Deliveries {
-    /// Appends the delivery to the history of each finding that the message is about.
-    pub(super) fn add(&mut self, pending: &PendingMessage, delivery: &AlertDelivery) {
+impl Alerts {
+    /// Appends a result to the history of each finding that the message is about.
+    pub(super) fn record_delivery(
+        &mut self,
+        pending: &PendingMessage,
+        receiver: &str,
+        at: i64,
+        failure: Option<&str>,
+    ) {
         for record in &pending.members {
-            let all = self.0.entry(*record).or_default();
+            let all = self.deliveries.entry(*record).or_default();
             if all.len() >= MAX_MESSAGES {
                 all.remove(1);
             }
-            all.push(delivery.clone());
+            all.push(AlertDelivery {
+                receiver: receiver.to_owned(),
+                kind: pending.message.kind,
+                at_unix_ms: at,
+                failure: failure.map(str::to_owned),
+            });
         }
 
-        while self.0.len() > MAX_FAULTS {
-            self.0.pop_first();
+        while self.deliveries.len() > MAX_FAULTS {
+            self.deliveries.pop_first();
         }
     }
 
-    pub(super) fn for_record(&self, record: RecordId) -> &[AlertDelivery] {
-        self.0.get(&record).map_or(&[], Vec::as_slice)
+    /// The deliveries about a finding, oldest first.
+    pub fn deliveries(&self, record: RecordId) -> &[AlertDelivery] {
+        self.deliveries.get(&record).map_or(&[], Vec::as_slice)
     }
 }

@@ -30,7 +30,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::problem::{Number, RETURN_MS, RecordId};
-use deliveries::Deliveries;
 use health::state::{Harm, HurtGuest};
 use judge::finding::Severity;
 use weekly::Week;
@@ -159,7 +158,7 @@ pub struct Alerts {
     last_message: MessageId,
     pending: BTreeMap<MessageId, Arc<PendingMessage>>,
     threads: BTreeMap<(String, RecordId), Thread>,
-    deliveries: Deliveries,
+    deliveries: BTreeMap<RecordId, Vec<AlertDelivery>>,
     mutes: BTreeMap<Number, Mute>,
     /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
     week: Option<Week>,
@@ -261,11 +260,6 @@ impl Alerts {
         self.pending
             .range(pending.id.saturating_add(1)..)
             .any(|(_, later)| later.head == pending.head && later.to.contains(receiver))
-    }
-
-    /// The deliveries about a finding, oldest first.
-    pub fn deliveries(&self, record: RecordId) -> &[AlertDelivery] {
-        self.deliveries.for_record(record)
     }
 
     /// Returns the receiver's message thread that was started by the finding `head`.
@@ -434,22 +428,6 @@ impl Alerts {
             self.record_delivery(&pending, receiver, at, Some(why));
             self.given_up = self.given_up.saturating_add(1);
         }
-    }
-
-    fn record_delivery(
-        &mut self,
-        pending: &PendingMessage,
-        receiver: &str,
-        at: i64,
-        failure: Option<&str>,
-    ) {
-        let delivery = AlertDelivery {
-            receiver: receiver.to_owned(),
-            kind: pending.message.kind,
-            at_unix_ms: at,
-            failure: failure.map(str::to_owned),
-        };
-        self.deliveries.add(pending, &delivery);
     }
 
     /// Removes `receiver` from a pending message. Returns the message if it was pending there.

@@ -73,7 +73,7 @@ impl Alerts {
                     alerts.threads.insert((receiver, head), thread);
                 }
                 AlertRecord::Deliveries { record, deliveries } => {
-                    alerts.deliveries.0.insert(record, deliveries);
+                    alerts.deliveries.insert(record, deliveries);
                 }
                 AlertRecord::Mute(mute) => {
                     alerts.mutes.insert(mute.problem, mute);
@@ -101,7 +101,7 @@ impl Alerts {
                 thread,
             });
         }
-        for (record, deliveries) in self.deliveries.0 {
+        for (record, deliveries) in self.deliveries {
             records.push(AlertRecord::Deliveries { record, deliveries });
         }
         records
