@@ -227,16 +227,6 @@ pub fn cut(text: &str, letters: usize) -> String {
     format!("{kept}…")
 }
 
-/// Keeps the first `limit` items and appends a count of the rest.
-pub(super) fn truncate_with_count(mut others: Vec<String>, limit: usize) -> Vec<String> {
-    let more = others.len().saturating_sub(limit);
-    others.truncate(limit);
-    if more > 0 {
-        others.push(format!("{more} more"));
-    }
-    others
-}
-
 /// Replaces unprintable characters. Names from nodes and switches can contain anything, and must
 /// not add lines to a message.
 pub(super) fn sanitize_line(text: &str) -> String {

@@ -80,19 +80,12 @@ impl Route {
     /// Whether the route matches this finding of this cluster at `unix_ms`.
     pub fn matches(&self, record: &FindingRecord, cluster: [&str; 2], unix_ms: i64) -> bool {
         let nodes: Vec<&str> = record.details.nodes.iter().map(NodeName::as_str).collect();
-        self.matches_rule_and_time(record.rule.name, record.details.severity, unix_ms)
+        let times = self.times.as_ref();
+        record.details.severity >= self.severity
+            && filter_matches(&self.rules, &[record.rule.name])
+            && times.is_none_or(|times| times.contains(unix_ms))
             && filter_matches(&self.nodes, &nodes)
             && filter_matches(&self.clusters, &cluster)
-    }
-
-    /// Whether the route accepts this rule and severity, and applies at this time.
-    fn matches_rule_and_time(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
-        severity >= self.severity
-            && filter_matches(&self.rules, &[rule])
-            && self
-                .times
-                .as_ref()
-                .is_none_or(|times| times.contains(unix_ms))
     }
 }
 

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use facts::text::counted;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 use serde::{Deserialize, Serialize};
 
-use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
+use super::message::{Message, MessageKind, sanitize_line};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::problem::{Problem, RecordId};
 use health::words::News;
@@ -99,10 +100,14 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
 
     let mut message = Message::about_cluster(MessageKind::Weekly, "weekly", text, input);
     message.began_unix_ms = week.since_unix_ms;
-    message.others = truncate_with_count(
-        lines.iter().map(|line| sanitize_line(line)).collect(),
-        MAX_LINES,
-    );
+    for line in lines.iter().take(MAX_LINES) {
+        message.others.push(sanitize_line(line));
+    }
+    if lines.len() > MAX_LINES {
+        message
+            .others
+            .push(format!("{} more", lines.len() - MAX_LINES));
+    }
     if !page.is_empty() {
         message.link = format!("{page}/?cluster={}", input.cluster_id);
     }
@@ -133,10 +138,8 @@ fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
 /// `7 days: 2 alerts, 1 short problem that ended by itself`.
 fn summary_text(days: i64, alerts: usize, short_problems: usize, open: usize) -> News {
     let mut parts = Vec::new();
-    match alerts {
-        0 => {}
-        1 => parts.push("1 alert".to_owned()),
-        many => parts.push(format!("{many} alerts")),
+    if alerts > 0 {
+        parts.push(counted(alerts, "alert"));
     }
     match short_problems {
         0 => {}

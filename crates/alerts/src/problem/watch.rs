@@ -434,13 +434,8 @@ impl ProblemWatch {
         }
 
         let mut quota = OpenRecordQuota::from_problems(problems);
-        let mut admitted = Vec::new();
-        for finding in new {
-            if quota.try_reserve(finding) {
-                admitted.push(finding);
-            }
-        }
-        admitted
+        new.retain(|finding| quota.try_reserve(finding));
+        new
     }
 
     /// Applies changes of cause. A finding moves under a cause at once, but leaves one only after a
