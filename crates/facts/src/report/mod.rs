@@ -7,8 +7,6 @@ pub mod read_error;
 pub mod reading;
 pub mod recheck;
 
-use std::borrow::Cow;
-
 use jiff::Timestamp;
 use serde::de::Error as _;
 use serde::ser::SerializeMap as _;
@@ -82,8 +80,9 @@ macro_rules! families {
             $($family(Reading<$value>),)+
         }
 
-        /// A kind of fact, such as bonds, corosync or HA.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        /// A kind of fact, such as bonds, corosync or HA. In JSON it is its key.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
         pub enum Family {
             $($family,)+
         }
@@ -281,22 +280,6 @@ macro_rules! families {
     };
 }
 
-/// Serializes as the string that `key` returns.
-impl Serialize for Family {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.key())
-    }
-}
-
-impl<'de> Deserialize<'de> for Family {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let key = <Cow<'_, str>>::deserialize(deserializer)?;
-        let family = Self::ALL.iter().find(|family| family.key() == key);
-        let expected = || D::Error::custom(format!("{key:?} is not a family of facts"));
-        family.copied().ok_or_else(expected)
-    }
-}
-
 /// Serializes as a pair of the family and the reading.
 impl Serialize for Fact {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -389,6 +372,13 @@ impl Fact {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn family_is_its_key_in_json() {
+        for family in Family::ALL {
+            assert_eq!(serde_json::to_value(family).unwrap(), family.key());
+        }
+    }
 
     #[test]
     fn replace_returns_the_previous_fact() {
