@@ -175,7 +175,7 @@ impl ConfParser {
         let known = match path.as_str() {
             "totem" => apply_totem_setting(&mut self.conf.totem, line, key, value)?,
             "totem.interface" => match self.conf.totem.interfaces.last_mut() {
-                Some(interface) => apply_interface_setting(interface, line, key, value)?,
+                Some(interface) => return apply_interface_setting(interface, line, key, value),
                 None => false,
             },
             "nodelist.node" => match self.conf.nodes.last_mut() {
@@ -183,9 +183,9 @@ impl ConfParser {
                 None => false,
             },
             "quorum" => apply_quorum_setting(&mut self.conf.quorum, line, key, value)?,
-            "quorum.device" => apply_device_setting(self.device_section_mut(), line, key, value)?,
-            _ if path.starts_with("quorum.device.") => {
-                apply_device_model_setting(self.device_section_mut(), &path, key, value)
+            _ if path == "quorum.device" || path.starts_with("quorum.device.") => {
+                let device = self.conf.quorum.device.get_or_insert_default();
+                return apply_device_setting(device, &path, line, key, value);
             }
             _ => false,
         };
@@ -207,10 +207,6 @@ impl ConfParser {
                 .push(value.to_owned());
         }
         Ok(())
-    }
-
-    fn device_section_mut(&mut self) -> &mut DeviceSection {
-        self.conf.quorum.device.get_or_insert_default()
     }
 }
 
@@ -237,14 +233,13 @@ fn apply_totem_setting(
     Ok(true)
 }
 
-/// Stores a setting of a `totem.interface` section. It accepts every key, so it never returns
-/// false.
+/// Stores a setting of a `totem.interface` section. It keeps its unknown keys itself.
 fn apply_interface_setting(
     interface: &mut TotemInterface,
     line: Line<'_>,
     key: &str,
     value: &str,
-) -> Result<bool, BadLine> {
+) -> Result<(), BadLine> {
     match key {
         "linknumber" | "ringnumber" => interface.link = Some(line.number(value, "the link")?),
         "bindnetaddr" => interface.bind_address = Some(value.to_owned()),
@@ -254,7 +249,7 @@ fn apply_interface_setting(
             interface.other.insert(key.to_owned(), value.to_owned());
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Stores a setting of a `node` section, and returns whether its key is known.
@@ -322,44 +317,29 @@ fn parse_flag(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
     }
 }
 
-/// Stores a setting of the `quorum.device` section. It accepts every key, so it never returns
-/// false.
+/// Stores a setting of the `quorum.device` section, or of one below it such as `quorum.device.net`.
+/// It keeps its unknown keys itself.
 fn apply_device_setting(
     device: &mut DeviceSection,
+    path: &str,
     line: Line<'_>,
     key: &str,
     value: &str,
-) -> Result<bool, BadLine> {
-    match key {
-        "model" => device.model = Some(value.to_owned()),
-        "votes" => device.votes = Some(line.number(value, "the vote count")?),
-        "timeout" => device.timeout_ms = Some(line.number(value, "the time")?),
-        "sync_timeout" => device.sync_timeout_ms = Some(line.number(value, "the time")?),
-        _ => {
-            device.other.insert(key.to_owned(), value.to_owned());
+) -> Result<(), BadLine> {
+    match (path.strip_prefix("quorum.device."), key) {
+        (None, "model") => device.model = Some(value.to_owned()),
+        (None, "votes") => device.votes = Some(line.number(value, "the vote count")?),
+        (None, "timeout") => device.timeout_ms = Some(line.number(value, "the time")?),
+        (None, "sync_timeout") => device.sync_timeout_ms = Some(line.number(value, "the time")?),
+        (Some("net"), "host") => device.host = Some(value.to_owned()),
+        (Some("net"), "algorithm") => device.algorithm = Some(value.to_owned()),
+        (Some("net"), "tie_breaker") => device.tie_breaker = Some(value.to_owned()),
+        (below, _) => {
+            let key = below.map_or_else(|| key.to_owned(), |below| format!("{below}.{key}"));
+            device.other.insert(key, value.to_owned());
         }
     }
-    Ok(true)
-}
-
-/// Applies a setting of the quorum device's model, such as `quorum.device.net.host`.
-fn apply_device_model_setting(
-    device: &mut DeviceSection,
-    path: &str,
-    key: &str,
-    value: &str,
-) -> bool {
-    let value = value.to_owned();
-    match (path, key) {
-        ("quorum.device.net", "host") => device.host = Some(value),
-        ("quorum.device.net", "algorithm") => device.algorithm = Some(value),
-        ("quorum.device.net", "tie_breaker") => device.tie_breaker = Some(value),
-        _ => {
-            let below = path.strip_prefix("quorum.device.").unwrap_or(path);
-            device.other.insert(format!("{below}.{key}"), value);
-        }
-    }
-    true
+    Ok(())
 }
 
 #[cfg(test)]
