@@ -1,19 +1,14 @@
 //! Identifies the sender and the meaning of one journal entry.
 
-use jiff::Timestamp;
-
 use super::{kernel, meaning, systemd};
-use crate::journal::{Daemon, JournalEvent, MAX_MESSAGE_CHARS, Meaning, WARNING};
+use crate::journal::{Daemon, JournalEvent, Meaning, WARNING};
 
 /// The fields of a systemd journal entry that the parser uses.
 #[derive(Debug, Default)]
 pub(super) struct JournalFields {
-    pub(super) time: Option<Timestamp>,
-    pub(super) uptime_ms: Option<u64>,
-    pub(super) boot_id: Option<String>,
-    pub(super) cursor: Option<String>,
+    /// The entry as an event without a meaning.
+    pub(super) plain: JournalEvent,
     pub(super) transport: Option<String>,
-    pub(super) identifier: Option<String>,
     pub(super) unit: Option<String>,
     pub(super) cgroup: Option<String>,
     pub(super) uid: Option<String>,
@@ -23,9 +18,8 @@ pub(super) struct JournalFields {
     pub(super) facility: Option<String>,
     /// The hardware whose driver wrote a kernel line.
     pub(super) device: Option<String>,
-    pub(super) priority: Option<String>,
-    /// The entry's text. `None` if the journal omitted it because it is too large.
-    pub(super) message: Option<String>,
+    /// The entry's whole text. Empty if the journal omitted it because it is too large.
+    pub(super) message: String,
 }
 
 /// A program whose journal entries are relevant to quorum.
@@ -71,8 +65,7 @@ impl JournalFields {
     /// Converts the entry to an event. Returns `None` if its sender or its message is irrelevant.
     pub(super) fn into_event(self) -> Option<JournalEvent> {
         let program = self.verified_program()?;
-        let text = self.message.as_deref().unwrap_or_default();
-        let mut event = self.to_plain_event();
+        let (text, mut event) = (self.message.as_str(), self.plain);
 
         match program {
             LogProgram::Kernel => {
@@ -100,40 +93,21 @@ impl JournalFields {
         Some(event)
     }
 
-    /// Converts the entry to an event without a meaning.
-    pub(super) fn to_plain_event(&self) -> JournalEvent {
-        JournalEvent {
-            time: self.time,
-            uptime_ms: self.uptime_ms,
-            boot_id: self.boot_id.clone(),
-            cursor: self.cursor.clone(),
-            identifier: self.identifier.clone(),
-            priority: self.level(),
-            message: truncate_message(self.message.as_deref().unwrap_or_default()),
-            ..JournalEvent::default()
-        }
-    }
-
-    fn level(&self) -> Option<u8> {
-        let level = self.priority.as_ref()?.parse().ok()?;
-        (level <= 7).then_some(level)
-    }
-
     /// Whether root logged a warning or an error, under a name that is not a stolen one.
     pub(super) fn is_other_root_warning(&self) -> bool {
-        let Some(name) = &self.identifier else {
+        let Some(name) = &self.plain.identifier else {
             return false;
         };
 
         self.is_from_root()
-            && self.level().is_some_and(|level| level <= WARNING)
+            && self.plain.priority.is_some_and(|level| level <= WARNING)
             && (LogProgram::from_identifier(name).is_none() || self.is_from_init())
     }
 
     /// Identifies the sender. Anybody can claim an identifier, so the fields that journald adds must
     /// confirm it. `_COMM` confirms nothing: a process chooses its own name.
     fn verified_program(&self) -> Option<LogProgram> {
-        let name = self.identifier.as_deref()?;
+        let name = self.plain.identifier.as_deref()?;
         let program = LogProgram::from_identifier(name)?;
 
         let is_confirmed = match name {
@@ -184,13 +158,5 @@ impl JournalFields {
             // program, which a user has connected to the journal.
             (None, None) => !self.has_transport("stdout"),
         }
-    }
-}
-
-fn truncate_message(message: &str) -> String {
-    let message = message.trim();
-    match message.char_indices().nth(MAX_MESSAGE_CHARS) {
-        Some((end, _)) => message.get(..end).unwrap_or(message).to_owned(),
-        None => message.to_owned(),
     }
 }

@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use crate::journal::{JournalEvent, MAX_MESSAGE_CHARS};
 use crate::parse::journal::entry::JournalFields;
 
 /// The fields that the parser needs, for `journalctl --output-fields`.
@@ -22,13 +23,20 @@ pub(super) fn parse_fields(text: &str) -> Result<JournalFields, serde_json::Erro
     let cursor = take("__CURSOR");
     let stamp = take("__REALTIME_TIMESTAMP").and_then(|stamp| parse_microseconds(&stamp));
     let uptime_us = take("__MONOTONIC_TIMESTAMP").and_then(|stamp| stamp.parse::<u64>().ok());
+    let priority = take("PRIORITY").and_then(|level| level.parse().ok());
+    let message = take("MESSAGE").unwrap_or_default();
     Ok(JournalFields {
-        uptime_ms: uptime_us.map(|microseconds| microseconds / 1_000),
-        time: stamp.or_else(|| time_in_cursor(cursor.as_deref()?)),
-        cursor,
-        boot_id: take("_BOOT_ID"),
+        plain: JournalEvent {
+            uptime_ms: uptime_us.map(|microseconds| microseconds / 1_000),
+            time: stamp.or_else(|| time_in_cursor(cursor.as_deref()?)),
+            cursor,
+            boot_id: take("_BOOT_ID"),
+            identifier: take("SYSLOG_IDENTIFIER"),
+            priority: priority.filter(|level| *level <= 7),
+            message: message.trim().chars().take(MAX_MESSAGE_CHARS).collect(),
+            ..JournalEvent::default()
+        },
         transport: take("_TRANSPORT"),
-        identifier: take("SYSLOG_IDENTIFIER"),
         unit,
         cgroup,
         uid: take("_UID"),
@@ -36,8 +44,7 @@ pub(super) fn parse_fields(text: &str) -> Result<JournalFields, serde_json::Erro
         syslog_pid: take("SYSLOG_PID"),
         facility: take("SYSLOG_FACILITY"),
         device: take("_KERNEL_DEVICE"),
-        priority: take("PRIORITY"),
-        message: take("MESSAGE"),
+        message,
     })
 }
 

@@ -44,15 +44,11 @@ pub fn parse_line(line: &str) -> Result<JournalEntry, Unreadable> {
         return Err(Unreadable::foreign(line));
     }
     let entry = json::parse_fields(line).map_err(|error| Unreadable::from_json(line, &error))?;
-    let cursor = entry.cursor.clone();
-    let time = entry.time;
-    let is_from_kernel = entry.is_from_kernel();
-    let event = entry.into_event();
     Ok(JournalEntry {
-        cursor,
-        time,
-        is_from_kernel,
-        event,
+        cursor: entry.plain.cursor.clone(),
+        time: entry.plain.time,
+        is_from_kernel: entry.is_from_kernel(),
+        event: entry.into_event(),
     })
 }
 
@@ -60,9 +56,7 @@ pub fn parse_line(line: &str) -> Result<JournalEntry, Unreadable> {
 /// are not classified, and can only be quoted.
 pub(super) fn parse_event_or_warning(line: &str) -> Option<JournalEvent> {
     let entry = json::parse_fields(line).ok()?;
-    let warning = entry
-        .is_other_root_warning()
-        .then(|| entry.to_plain_event());
+    let warning = entry.is_other_root_warning().then(|| entry.plain.clone());
     entry.into_event().or(warning)
 }
 
