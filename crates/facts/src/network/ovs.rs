@@ -65,7 +65,7 @@ pub struct OvsInterface {
 }
 
 /// A bond, as ovs-vswitchd runs it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OvsBond {
     pub name: String,
     pub mode: Option<OvsBondMode>,
@@ -73,18 +73,6 @@ pub struct OvsBond {
     /// The member that carries the traffic that is not balanced, if any.
     pub active_member: Option<String>,
     pub members: Vec<OvsBondMember>,
-}
-
-impl OvsBond {
-    pub fn new(name: &str) -> Self {
-        Self {
-            name: name.to_owned(),
-            mode: None,
-            lacp_status: None,
-            active_member: None,
-            members: Vec::new(),
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

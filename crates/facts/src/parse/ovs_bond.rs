@@ -36,7 +36,10 @@ fn read_line(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
         if bonds.len() >= MAX_BONDS {
             return Err(BadLine::new(line, "too many bonds"));
         }
-        bonds.push(OvsBond::new(name));
+        bonds.push(OvsBond {
+            name: name.to_owned(),
+            ..OvsBond::default()
+        });
         return Ok(());
     }
 

@@ -104,11 +104,9 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unre
 /// Completes a task with the end time and status in `rest`, the end of its line.
 fn parse_ended_task(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
     let (end, status) = split_word(rest);
-    let ended =
-        parse_hex(line, end, "the end time").and_then(|end| timestamp_from_seconds(line, end))?;
     Ok(EndedTask {
         task,
-        ended: Some(ended),
+        ended: Some(parse_time(line, end, "the end time")?),
         outcome: parse_outcome(status),
     })
 }
@@ -143,8 +141,7 @@ fn parse_upid(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
         node: (*node).to_owned(),
         pid,
         pid_start: parse_hex(line, pid_start, "the process's start time")?,
-        started: parse_hex(line, started, "the start time")
-            .and_then(|at| timestamp_from_seconds(line, at))?,
+        started: parse_time(line, started, "the start time")?,
         kind: TaskKind::from_word(kind),
         id: (!id.is_empty()).then(|| (*id).to_owned()),
         user: (*user).to_owned(),
@@ -158,8 +155,8 @@ fn parse_hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
     read.ok_or_else(|| BadLine::new(line, format!("{what} is not a hexadecimal number")))
 }
 
-fn timestamp_from_seconds(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
-    let seconds = i64::try_from(seconds).ok();
+fn parse_time(line: Line<'_>, digits: &str, what: &str) -> Result<Timestamp, BadLine> {
+    let seconds = i64::try_from(parse_hex(line, digits, what)?).ok();
     let read = seconds.and_then(|seconds| Timestamp::from_second(seconds).ok());
     read.ok_or_else(|| BadLine::new(line, "its time is invalid"))
 }

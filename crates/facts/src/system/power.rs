@@ -28,8 +28,13 @@ impl Power {
     /// Returns whether the node will reboot or stay off, if known.
     pub fn shutdown_kind(&self) -> ShutdownKind {
         let queued = self.systemd.as_ref().and_then(SystemdState::going_to);
-        let mode = queued.or_else(|| self.scheduled.as_ref()?.mode.clone());
-        mode.map_or(ShutdownKind::Unknown, |mode| ShutdownKind::from_mode(&mode))
+        match queued.or_else(|| self.scheduled.as_ref()?.mode.clone()) {
+            Some(ShutdownMode::Reboot | ShutdownMode::Kexec | ShutdownMode::SoftReboot) => {
+                ShutdownKind::Reboot
+            }
+            Some(ShutdownMode::PowerOff | ShutdownMode::Halt) => ShutdownKind::Shutdown,
+            Some(ShutdownMode::Exit | ShutdownMode::Other(_)) | None => ShutdownKind::Unknown,
+        }
     }
 
     /// Whether the node is known to run normally, and systemd neither stops nor starts this unit.
@@ -64,16 +69,6 @@ impl std::fmt::Display for ShutdownKind {
             Self::Shutdown => "shutdown",
             Self::Unknown => "unknown",
         })
-    }
-}
-
-impl ShutdownKind {
-    pub fn from_mode(mode: &ShutdownMode) -> Self {
-        match mode {
-            ShutdownMode::Reboot | ShutdownMode::Kexec | ShutdownMode::SoftReboot => Self::Reboot,
-            ShutdownMode::PowerOff | ShutdownMode::Halt => Self::Shutdown,
-            ShutdownMode::Exit | ShutdownMode::Other(_) => Self::Unknown,
-        }
     }
 }
 
@@ -129,9 +124,7 @@ impl PowerState {
             }
         }
     }
-}
 
-impl PowerState {
     /// Returns the state to report when it is unknown whether a shutdown is scheduled.
     pub fn with_unknown_schedule(self) -> Self {
         match self {
