@@ -107,7 +107,7 @@ impl ReadingBuilder {
         const SOURCE: &str = "rtnetlink";
         match answer {
             Ok(KernelAnswer { value, problems }) => {
-                for why in problems {
+                for why in problems.into_messages() {
                     self.record_problem(SOURCE, why);
                 }
                 Some(value)

@@ -10,7 +10,7 @@ const MAX_CHARS: usize = 200;
 
 /// Error messages for the parts of a netlink dump that could not be parsed.
 #[derive(Debug, Default)]
-pub(super) struct ParseProblems {
+pub(crate) struct ParseProblems {
     sentences: Vec<String>,
     more: usize,
 }
@@ -25,18 +25,14 @@ impl ParseProblems {
             .push(facts::text::truncated(why.as_ref(), MAX_CHARS));
     }
 
-    pub(super) fn extend(&mut self, sentences: Vec<String>) {
-        for why in sentences {
+    pub(super) fn merge(&mut self, other: Self) {
+        for why in other.sentences {
             self.add(why);
         }
-    }
-
-    pub(super) fn merge(&mut self, other: Self) {
-        self.extend(other.sentences);
         self.more += other.more;
     }
 
-    pub(super) fn into_messages(mut self) -> Vec<String> {
+    pub(crate) fn into_messages(mut self) -> Vec<String> {
         if self.more > 0 {
             self.sentences
                 .push(format!("and {} more that could not be read", self.more));
@@ -72,26 +68,38 @@ pub(super) fn attributes_of(
     })
 }
 
-/// Passes each attribute to `take`, and each error with its context to `bad`. An unreadable
+/// Passes each attribute to `take`, and returns each error with its context. An unreadable
 /// attribute does not affect the others, but an invalid length loses all that follow.
+#[must_use]
 pub(super) fn for_each_attribute<'a>(
     bytes: &'a [u8],
     mut take: impl FnMut(Attribute<'a>) -> Result<(), BadAttribute>,
-    mut bad: impl FnMut(String),
-) {
+) -> Vec<String> {
+    let mut bad = Vec::new();
     for attribute in attributes_of(bytes) {
-        let attribute = match attribute {
-            Ok(attribute) => attribute,
-            Err(error) => {
-                bad(format!("its attributes end in {error}"));
-                return;
-            }
-        };
-        let kind = attribute.kind;
-        if let Err(BadAttribute(why)) = take(attribute) {
-            bad(format!("attribute {kind}: {why}"));
+        match attribute.map(|attribute| (attribute.kind, take(attribute))) {
+            Ok((_, Ok(()))) => {}
+            Ok((kind, Err(BadAttribute(why)))) => bad.push(format!("attribute {kind}: {why}")),
+            Err(error) => bad.push(format!("its attributes end in {error}")),
         }
     }
+    bad
+}
+
+/// Returns the payloads of the attributes of this kind.
+pub(super) fn attribute_payloads(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
+    attributes_of(bytes)
+        .map_while(Result::ok)
+        .filter(move |attribute| attribute.kind == kind)
+        .map(|attribute| attribute.bytes)
+}
+
+pub(super) fn find_attribute(bytes: &[u8], kind: u16) -> Option<&[u8]> {
+    attribute_payloads(bytes, kind).next()
+}
+
+pub(super) fn u32_attribute(bytes: &[u8], kind: u16) -> Option<u32> {
+    parse_u32(find_attribute(bytes, kind)?).ok()
 }
 
 /// The reason why an attribute could not be read.
@@ -151,15 +159,11 @@ mod tests {
         let short = [6, 0, 4, 0, 1, 2, 0, 0];
         let broken = [3, 0, 4, 0];
         let bytes = [&mtu[..], &short, &mtu, &broken, &mtu].concat();
-        let (mut read, mut unread) = (Vec::new(), Vec::new());
-        for_each_attribute(
-            &bytes,
-            |attribute| {
-                read.push(attribute.u32()?);
-                Ok(())
-            },
-            |why| unread.push(why),
-        );
+        let mut read = Vec::new();
+        let unread = for_each_attribute(&bytes, |attribute| {
+            read.push(attribute.u32()?);
+            Ok(())
+        });
         assert_eq!(read, [1500, 1500]);
         assert_eq!(unread.len(), 2, "{unread:?}");
     }

@@ -16,6 +16,7 @@ use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt::ReceiveTimeout};
 use nix::sys::time::TimeVal;
 
+use super::attribute::ParseProblems;
 use super::header::{NLMSG_DONE, NLMSG_ERROR, NLMSG_OVERRUN, with_header};
 
 /// The time limit for one dump. It takes milliseconds unless the kernel's lock is held.
@@ -169,10 +170,11 @@ impl DumpRequest {
     }
 }
 
-/// A complete answer, with warnings if it may be inconsistent.
-pub(super) struct DumpAnswer<T> {
-    pub(super) value: T,
-    pub(super) problems: Vec<String>,
+/// The kernel's answer, with the parts that could not be read or may be inconsistent.
+#[derive(Debug)]
+pub(crate) struct KernelAnswer<T> {
+    pub(crate) value: T,
+    pub(crate) problems: ParseProblems,
 }
 
 /// How one attempt to read a netlink dump ended.
@@ -189,31 +191,27 @@ enum DumpEnd {
 pub(super) fn request_dump<T>(
     request: &DumpRequest,
     start: impl Fn() -> T,
-    mut take: impl FnMut(&mut T, &[u8]),
-) -> Result<DumpAnswer<T>, NetlinkError> {
+    mut take: impl FnMut(&mut T, &[u8], &mut ParseProblems),
+) -> Result<KernelAnswer<T>, NetlinkError> {
     let what = request.what;
     let end = Instant::now() + DEADLINE;
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut inconsistent = None;
     for _ in 0..TRIES {
-        let mut value = start();
-        match try_once(request, end, &mut buffer, |message| {
-            take(&mut value, message)
-        })? {
-            DumpEnd::Done => {
-                let problems = Vec::new();
-                return Ok(DumpAnswer { value, problems });
-            }
-            DumpEnd::Changed => inconsistent = Some(value),
+        let (mut value, mut problems) = (start(), ParseProblems::default());
+        let add = |message: &[u8]| take(&mut value, message, &mut problems);
+        match try_once(request, end, &mut buffer, add)? {
+            DumpEnd::Done => return Ok(KernelAnswer { value, problems }),
+            DumpEnd::Changed => inconsistent = Some(KernelAnswer { value, problems }),
             DumpEnd::Lost => {}
         }
     }
 
-    let value = inconsistent.ok_or(NetlinkError::Overrun { what })?;
+    let mut answer = inconsistent.ok_or(NetlinkError::Overrun { what })?;
     let why =
         format!("{what} changed during each of {TRIES} reads; the list might be inconsistent");
-    let problems = vec![why];
-    Ok(DumpAnswer { value, problems })
+    answer.problems.add(why);
+    Ok(answer)
 }
 
 /// Sends the dump request on a new socket, and passes each message of the answer to `take`.

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::network::bridge::{Silence, Stations};
 use facts::proof::Traffic;
-use netlink_packet_core::{parse_u16, parse_u32};
+use netlink_packet_core::{parse_ip, parse_u16, parse_u32};
 use nix::libc;
 
-use super::attribute::{Attribute, ParseProblems, for_each_attribute};
-use super::dump::{DumpRequest, NetlinkError, request_dump};
+use super::attribute::{ParseProblems, for_each_attribute};
+use super::dump::{DumpRequest, KernelAnswer, NetlinkError, request_dump};
 
 /// The learnt addresses of one port that are listed. The kernel walks its table from the start for
 /// each datagram, so a guest that sent from 200,000 addresses cost 9 s a minute without this limit.
@@ -45,21 +45,18 @@ pub(crate) struct PortTable {
     /// The destinations of broadcasts, if the port is a VXLAN interface.
     pub(crate) tunnel_peers: BTreeSet<IpAddr>,
     messages: usize,
-    pub(super) unread: ParseProblems,
 }
 
 impl PortTable {
     /// Each port is listed by itself. The whole table also has a permanent entry for each VLAN of each
     /// guest's port: 400,000 for 100 guests with VLANs 2-4094, too many to list in time.
-    pub(crate) fn read(port: u32) -> Result<Self, NetlinkError> {
+    pub(crate) fn read(port: u32) -> Result<KernelAnswer<Self>, NetlinkError> {
         let request = DumpRequest::forwarding(port, MAX_MESSAGES);
-        let mut found = request_dump(&request, Self::default, |table, message| {
+        request_dump(&request, Self::default, |table, message, unread| {
             table.messages += 1;
-            let entry = table.parse_entry(message);
+            let entry = table.parse_entry(message, unread);
             table.learnt.extend(entry);
-        })?;
-        found.value.unread.extend(found.problems);
-        Ok(found.value)
+        })
     }
 
     /// Whether the port may have further addresses.
@@ -83,21 +80,24 @@ impl PortTable {
 
     /// Returns the port, the address and the age of a learnt entry. Returns `None` for other entries, and for those
     /// that belong to a device's own table instead of a bridge.
-    fn parse_entry<'a>(&mut self, message: &'a [u8]) -> Option<(LearntPort, [u8; 6], Silence)> {
+    fn parse_entry(
+        &mut self,
+        message: &[u8],
+        unread: &mut ParseProblems,
+    ) -> Option<(LearntPort, [u8; 6], Silence)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),
             message.get(8..10).map(parse_u16),
             message.get(10),
             message.get(HEADER_BYTES..),
         ) else {
-            self.unread
-                .add("a message on a learnt address is too short");
+            unread.add("a message on a learnt address is too short");
             return None;
         };
 
         let (mut bridge, mut vlan, mut silence) = (None, None, Silence::Long);
         let (mut mac, mut peer): (&[u8], &[u8]) = (&[], &[]);
-        let take = |attribute: Attribute<'a>| {
+        let bad = for_each_attribute(attributes, |attribute| {
             match attribute.kind {
                 libc::NDA_LLADDR => mac = attribute.bytes,
                 libc::NDA_DST => peer = attribute.bytes,
@@ -110,17 +110,14 @@ impl PortTable {
                 _ => {}
             }
             Ok(())
-        };
-        let unread = &mut self.unread;
-        for_each_attribute(attributes, take, |why| {
-            unread.add(format!("learnt addresses of interface {port}: {why}"));
         });
+        for why in bad {
+            unread.add(format!("learnt addresses of interface {port}: {why}"));
+        }
 
         let mac: [u8; 6] = mac.try_into().ok()?;
         if mac == [0; 6] {
-            let ipv4 = <[u8; 4]>::try_from(peer).map(IpAddr::from);
-            let peer = ipv4.or(<[u8; 16]>::try_from(peer).map(IpAddr::from));
-            self.tunnel_peers.extend(peer);
+            self.tunnel_peers.extend(parse_ip(peer));
         }
 
         let is_learnt =

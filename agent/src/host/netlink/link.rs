@@ -28,7 +28,6 @@ pub(super) struct LinkDump {
     of_guests: Names,
     /// Whether the guests' interfaces are read like all others.
     includes_guests: bool,
-    pub(super) unread: ParseProblems,
     over_limit_count: usize,
 }
 
@@ -84,9 +83,9 @@ impl LinkDump {
 
     /// Parses one `RTM_NEWLINK` message, and adds the interface. Of a guest's interface, only the
     /// name is kept.
-    pub(super) fn add_message(&mut self, message: &[u8]) {
+    pub(super) fn add_message(&mut self, message: &[u8], unread: &mut ParseProblems) {
         let Some((header, attributes)) = LinkHeader::parse(message) else {
-            self.unread.add("a message on an interface is too short");
+            unread.add("a message on an interface is too short");
             return;
         };
         let index = header.index;
@@ -98,11 +97,11 @@ impl LinkDump {
         let name = match find_interface_name(attributes) {
             Some(Ok(name)) => name,
             Some(Err(BadAttribute(why))) => {
-                self.unread.add(format!("interface {index}: {why}"));
+                unread.add(format!("interface {index}: {why}"));
                 return;
             }
             None => {
-                self.unread.add(format!("interface {index} has no name"));
+                unread.add(format!("interface {index} has no name"));
                 return;
             }
         };
@@ -115,6 +114,7 @@ impl LinkDump {
             link: Link::named(name),
             others: RelatedLinks::default(),
             link_type: header.link_type,
+            bad: Vec::new(),
         };
         reader.link.ifindex = Some(index);
         reader.link.link_type = Some(names::link_type(header.link_type));
@@ -122,11 +122,9 @@ impl LinkDump {
         let (up, lower_up) = (is_set(libc::IFF_UP), is_set(libc::IFF_LOWER_UP));
         reader.link.set_flags(up, lower_up);
 
-        let mut bad = Vec::new();
-        reader.read_attributes(attributes, &mut bad);
-        for why in bad {
-            self.unread
-                .add(format!("{} ({index}): {why}", reader.link.name));
+        let bad = for_each_attribute(attributes, |attribute| reader.read_attribute(&attribute));
+        for why in bad.iter().chain(&reader.bad) {
+            unread.add(format!("{} ({index}): {why}", reader.link.name));
         }
         self.links.push((reader.link, reader.others));
     }
@@ -191,32 +189,11 @@ struct LinkReader {
     link: Link,
     others: RelatedLinks,
     link_type: u16,
+    /// The errors in nested attributes.
+    bad: Vec<String>,
 }
 
 impl LinkReader {
-    /// Reads all attributes of a link message, and adds an error to `bad` for each unreadable one.
-    fn read_attributes(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
-        let mut nested = Vec::new();
-        for_each_attribute(
-            bytes,
-            |attribute| match attribute.kind {
-                libc::IFLA_LINKINFO | libc::IFLA_PROP_LIST => {
-                    nested.push(attribute);
-                    Ok(())
-                }
-                _ => self.read_attribute(&attribute),
-            },
-            |why| bad.push(why),
-        );
-
-        for attribute in nested {
-            match attribute.kind {
-                libc::IFLA_LINKINFO => self.read_link_info(attribute.bytes, bad),
-                _ => self.read_altnames(attribute.bytes, bad),
-            }
-        }
-    }
-
     fn read_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
         let link = &mut self.link;
         match attribute.kind {
@@ -238,6 +215,8 @@ impl LinkReader {
                 statistics.rx_crc_errors = Some(all.rx_crc_errors);
                 statistics.tx_errors = Some(all.tx_errors);
             }
+            libc::IFLA_LINKINFO => self.read_link_info(attribute.bytes),
+            libc::IFLA_PROP_LIST => self.read_altnames(attribute.bytes),
             libc::IFLA_CARRIER_CHANGES => {
                 let changes = attribute.u32()?;
                 link.statistics.get_or_insert_default().carrier_changes = Some(changes.into());
@@ -248,7 +227,7 @@ impl LinkReader {
     }
 
     /// Reads the interface's alternative names.
-    fn read_altnames(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+    fn read_altnames(&mut self, bytes: &[u8]) {
         let altnames = &mut self.link.altnames;
         let take = |attribute: Attribute<'_>| {
             if attribute.kind == IFLA_ALT_IFNAME {
@@ -261,46 +240,35 @@ impl LinkReader {
             }
             Ok(())
         };
-        for_each_attribute(bytes, take, |why| bad.push(why));
+        self.bad.extend(for_each_attribute(bytes, take));
     }
 
     /// Reads the interface kind and port kind with their details. Each kind precedes its details.
-    fn read_link_info(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+    fn read_link_info(&mut self, bytes: &[u8]) {
+        let link = &mut self.link;
         let mut port_kind = String::new();
-        let mut bad_details = Vec::new();
-        let take = |attribute: Attribute<'_>| {
+        let mut bad = for_each_attribute(bytes, |attribute| {
             match attribute.kind {
-                libc::IFLA_INFO_KIND => self.link.kind = Some(attribute.text()),
+                libc::IFLA_INFO_KIND => link.kind = Some(attribute.text()),
                 libc::IFLA_INFO_SLAVE_KIND => port_kind = attribute.text(),
-                libc::IFLA_INFO_DATA => self.read_kind_details(attribute.bytes, &mut bad_details),
+                libc::IFLA_INFO_DATA => {
+                    let kind = link.kind.clone().unwrap_or_default();
+                    let take = |detail| details::parse_kind_attribute(link, &kind, &detail);
+                    for why in for_each_attribute(attribute.bytes, take) {
+                        self.bad.push(format!("{kind}: {why}"));
+                    }
+                }
                 libc::IFLA_INFO_SLAVE_DATA => {
-                    self.read_port_details(&port_kind, attribute.bytes, &mut bad_details);
+                    let take = |detail| details::parse_port_attribute(link, &port_kind, &detail);
+                    for why in for_each_attribute(attribute.bytes, take) {
+                        self.bad.push(format!("port of a {port_kind}: {why}"));
+                    }
                 }
                 _ => {}
             }
             Ok(())
-        };
-        for_each_attribute(bytes, take, |why| bad.push(why));
-        bad.append(&mut bad_details);
-    }
-
-    /// Reads the settings that belong to the interface's own kind, such as a bond's mode.
-    fn read_kind_details(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
-        let kind = self.link.kind.clone().unwrap_or_default();
-        for_each_attribute(
-            bytes,
-            |attribute| details::parse_kind_attribute(&mut self.link, &kind, &attribute),
-            |why| bad.push(format!("{kind}: {why}")),
-        );
-    }
-
-    /// Reads the interface's state as a port of a master of this `kind`.
-    fn read_port_details(&mut self, kind: &str, bytes: &[u8], bad: &mut Vec<String>) {
-        for_each_attribute(
-            bytes,
-            |attribute| details::parse_port_attribute(&mut self.link, kind, &attribute),
-            |why| bad.push(format!("port of a {kind}: {why}")),
-        );
+        });
+        self.bad.append(&mut bad);
     }
 }
 

@@ -28,7 +28,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{sleep, sleep_until, timeout_at};
 
-use super::attribute::for_each_attribute;
+use super::attribute::{find_attribute, u32_attribute};
 use super::damper::Damper;
 use super::header::{HEADER_BYTES, parse_header};
 use super::link::{find_interface_name, index_and_attributes};
@@ -255,17 +255,8 @@ fn link_attributes(bytes: &[u8]) -> Option<&[u8]> {
 /// a guest's port joins or leaves.
 fn is_noise(attributes: &[u8]) -> bool {
     const IFLA_EVENT_FEATURES: u32 = 2;
-    let mut is_noise = false;
-    for_each_attribute(
-        attributes,
-        |attribute| {
-            is_noise |= attribute.kind == libc::IFLA_WIRELESS
-                || (attribute.kind == libc::IFLA_EVENT && attribute.u32()? == IFLA_EVENT_FEATURES);
-            Ok(())
-        },
-        |_| {},
-    );
-    is_noise
+    find_attribute(attributes, libc::IFLA_WIRELESS).is_some()
+        || u32_attribute(attributes, libc::IFLA_EVENT) == Some(IFLA_EVENT_FEATURES)
 }
 
 #[cfg(test)]

@@ -23,21 +23,18 @@ mod header;
 mod link;
 mod listen;
 mod names;
-mod neighbour;
 mod offload;
 pub(crate) mod routing;
 mod vlan;
 
-use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::IfaceName;
-use facts::name::hardware_address::HardwareAddress;
 use facts::network::bridge::{PortVlans, VlanRange};
 use facts::network::link::Link;
 use facts::text::error_chain;
 
-pub(crate) use dump::NetlinkError;
+pub(crate) use dump::{KernelAnswer, NetlinkError};
 pub(crate) use forwarding::{Learnt, PortTable};
 #[cfg(test)]
 pub(crate) use listen::KernelNotice;
@@ -45,65 +42,50 @@ pub(crate) use listen::listen;
 pub(crate) use offload::has_tso;
 
 use attribute::ParseProblems;
-use dump::{DumpAnswer, DumpRequest, request_dump};
-
-/// The kernel's answer, with the parts that could not be read.
-#[derive(Debug)]
-pub(crate) struct KernelAnswer<T> {
-    pub(crate) value: T,
-    /// Error messages for the parts that could not be read. Their number is limited.
-    pub(crate) problems: Vec<String>,
-}
+use dump::{DumpRequest, request_dump};
+use link::LinkDump;
 
 /// Interface names by interface index, as they were at the time of one netlink dump.
 pub(crate) type Names = BTreeMap<u32, IfaceName>;
 
 /// Returns the interfaces of this network namespace with their addresses, except those of guests.
 pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
-    let mut found = request_dump(
+    let KernelAnswer {
+        value: mut links,
+        mut problems,
+    } = request_dump(
         &DumpRequest::LINKS,
-        link::LinkDump::default,
-        link::LinkDump::add_message,
+        LinkDump::default,
+        LinkDump::add_message,
     )?;
-    let mut unread = std::mem::take(&mut found.value.unread);
-    unread.extend(found.problems);
-    match dump_addresses(&found.value.names()) {
+
+    match dump_addresses(&links.names()) {
         Ok(addresses) => {
-            found
-                .value
-                .assign_addresses(addresses.value.by_index, &mut unread);
-            unread.merge(addresses.value.unread);
-            unread.extend(addresses.problems);
+            links.assign_addresses(addresses.value, &mut problems);
+            problems.merge(addresses.problems);
         }
         // If the address dump fails, still return the links, with their addresses set to `None`.
-        Err(error) => unread.add(error_chain(&error)),
+        Err(error) => problems.add(error_chain(&error)),
     }
-    Ok(KernelAnswer {
-        value: found.value.finish(&mut unread),
-        problems: unread.into_messages(),
-    })
+
+    let value = links.finish(&mut problems);
+    Ok(KernelAnswer { value, problems })
 }
 
 /// Like [`links`], but asks for each of these interfaces by itself, so that those of guests cost
 /// nothing. Returns `None` after any problem, which [`links`] then avoids or describes.
 pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
     let mut kernel = routing::Kernel::open().ok()?;
-    let mut links = link::LinkDump::default();
+    let (mut links, mut unread) = (LinkDump::default(), ParseProblems::default());
     for name in names {
-        links.add_message(kernel.link_message(name).ok()??);
+        links.add_message(kernel.link_message(name).ok()??, &mut unread);
     }
 
     let names = links.names();
     let mut addresses = dump_addresses(&names).ok()?;
-    addresses
-        .value
-        .by_index
-        .retain(|index, _| names.contains_key(index));
-
-    let mut unread = std::mem::take(&mut links.unread);
-    unread.merge(addresses.value.unread);
-    unread.extend(addresses.problems);
-    links.assign_addresses(addresses.value.by_index, &mut unread);
+    addresses.value.retain(|index, _| names.contains_key(index));
+    unread.merge(addresses.problems);
+    links.assign_addresses(addresses.value, &mut unread);
     let links = links.finish(&mut unread);
     unread.into_messages().is_empty().then_some(links)
 }
@@ -112,8 +94,8 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
 pub(crate) fn links_with_guests() -> Result<Vec<Link>, NetlinkError> {
     let found = request_dump(
         &DumpRequest::LINKS_WITHOUT_COUNTERS,
-        || link::LinkDump::with_guests(Names::new()),
-        link::LinkDump::add_message,
+        || LinkDump::with_guests(Names::new()),
+        LinkDump::add_message,
     )?;
     Ok(found.value.finish(&mut ParseProblems::default()))
 }
@@ -122,50 +104,48 @@ pub(crate) fn links_with_guests() -> Result<Vec<Link>, NetlinkError> {
 /// problem.
 pub(crate) fn links_at(indexes: &BTreeSet<u32>, others: Names) -> Option<Vec<Link>> {
     let mut kernel = routing::Kernel::open().ok()?;
-    let mut links = link::LinkDump::with_guests(others);
+    let (mut links, mut unread) = (LinkDump::with_guests(others), ParseProblems::default());
     for index in indexes {
         if let Some(message) = kernel.link_message_at(*index).ok()? {
-            links.add_message(message);
+            links.add_message(message, &mut unread);
         }
     }
 
-    let mut unread = std::mem::take(&mut links.unread);
     let links = links.finish(&mut unread);
     unread.into_messages().is_empty().then_some(links)
 }
 
 /// Returns the VLANs of all bridge ports, also those of guests, by their index.
 pub(crate) fn vlans_with_guests() -> Result<BTreeMap<u32, Vec<VlanRange>>, NetlinkError> {
-    let found = request_dump(&DumpRequest::BRIDGE_VLANS, BTreeMap::new, |all, message| {
-        if let Some((index, attributes)) = link::index_and_attributes(message) {
-            all.insert(index, vlan::read_ranges(attributes, &mut Vec::new()));
-        }
-    })?;
+    let found = request_dump(
+        &DumpRequest::BRIDGE_VLANS,
+        BTreeMap::new,
+        |all, message, _| {
+            if let Some((index, attributes)) = link::index_and_attributes(message) {
+                all.insert(index, vlan::read_ranges(attributes).0);
+            }
+        },
+    )?;
     Ok(found.value)
 }
 
-fn dump_addresses(names: &Names) -> Result<DumpAnswer<address::AddressDump>, NetlinkError> {
+fn dump_addresses(names: &Names) -> Result<KernelAnswer<address::Addresses>, NetlinkError> {
     request_dump(
         &DumpRequest::ADDRESSES,
-        address::AddressDump::default,
-        |found, message| found.add_message(message, names),
+        BTreeMap::new,
+        |all, message, unread| address::add_message(all, message, names, unread),
     )
 }
 
 /// Returns the VLANs of every bridge and bridge port that has any, except those of guests.
 pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>, NetlinkError> {
-    let found = request_dump(
+    let KernelAnswer { value, problems } = request_dump(
         &DumpRequest::BRIDGE_VLANS,
         vlan::VlanDump::default,
-        |found, message| {
-            found.add_message(message, names);
-        },
+        |found, message, unread| found.add_message(message, names, unread),
     )?;
-    Ok(answer_with_problems(
-        found.value.ports,
-        found.value.unread,
-        found.problems,
-    ))
+    let value = value.ports;
+    Ok(KernelAnswer { value, problems })
 }
 
 /// Returns how many addresses the bridge ports with these indexes have learnt, by port and VLAN.
@@ -173,41 +153,13 @@ pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>
 pub(crate) fn learnt_addresses(
     ports: impl IntoIterator<Item = u32>,
 ) -> Result<KernelAnswer<Learnt>, NetlinkError> {
-    let (mut learnt, mut unread) = (Learnt::new(), ParseProblems::default());
+    let (mut value, mut problems) = (Learnt::new(), ParseProblems::default());
     for port in ports {
         let table = PortTable::read(port)?;
-        table.count_into(&mut learnt);
-        unread.merge(table.unread);
+        table.value.count_into(&mut value);
+        problems.merge(table.problems);
     }
-    Ok(answer_with_problems(learnt, unread, Vec::new()))
-}
-
-/// Returns the hardware addresses of a neighbour, if it is on a directly connected network.
-pub(crate) fn neighbour_hardware_addresses(
-    address: IpAddr,
-) -> Result<KernelAnswer<BTreeSet<HardwareAddress>>, NetlinkError> {
-    let found = request_dump(
-        &DumpRequest::NEIGHBOURS,
-        || neighbour::NeighbourDump::new(address),
-        neighbour::NeighbourDump::add_message,
-    )?;
-    Ok(answer_with_problems(
-        found.value.reached_by,
-        found.value.unread,
-        found.problems,
-    ))
-}
-
-fn answer_with_problems<T>(
-    value: T,
-    mut unread: ParseProblems,
-    problems: Vec<String>,
-) -> KernelAnswer<T> {
-    unread.extend(problems);
-    KernelAnswer {
-        value,
-        problems: unread.into_messages(),
-    }
+    Ok(KernelAnswer { value, problems })
 }
 
 /// Maps interface indexes to names.

@@ -7,7 +7,7 @@ use netlink_packet_core::{NLA_F_NESTED, parse_u16};
 use nix::errno::Errno;
 use nix::libc;
 
-use super::attribute::attributes_of;
+use super::attribute::{attribute_payloads, find_attribute};
 use super::routing::{Kernel, push_attribute};
 
 /// Size of the kernel's `struct genlmsghdr`: command, version and padding.
@@ -44,7 +44,7 @@ pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let answer = kernel.get(family, &request, &[Errno::ENODEV])?;
 
     // This set lists only the features that are on.
-    let Some(active) = find_attribute(answer, ETHTOOL_A_FEATURES_ACTIVE) else {
+    let Some(active) = find_in_answer(answer, ETHTOOL_A_FEATURES_ACTIVE) else {
         return Ok(None);
     };
     let mut names = attribute_payloads(active, ETHTOOL_A_BITSET_BITS)
@@ -62,20 +62,12 @@ fn ethtool_family(kernel: &mut Kernel) -> io::Result<Option<u16>> {
         b"ethtool\0",
     );
     let answer = kernel.get(libc::GENL_ID_CTRL as u16, &request, &[Errno::ENOENT])?;
-    let family = find_attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
+    let family = find_in_answer(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
     Ok(family.and_then(|bytes| parse_u16(bytes).ok()))
 }
 
-fn find_attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
-    attribute_payloads(answer?.get(HEADER_BYTES..)?, kind).next()
-}
-
-/// Returns the payloads of the attributes of this kind.
-fn attribute_payloads(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
-    attributes_of(bytes)
-        .map_while(Result::ok)
-        .filter(move |attribute| attribute.kind == kind)
-        .map(|attribute| attribute.bytes)
+fn find_in_answer(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
+    find_attribute(answer?.get(HEADER_BYTES..)?, kind)
 }
 
 #[cfg(test)]

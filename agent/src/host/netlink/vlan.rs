@@ -20,22 +20,25 @@ use super::link::{find_interface_name, index_and_attributes};
 pub(super) struct VlanDump {
     pub(super) ports: Vec<PortVlans>,
     places: BTreeMap<IfaceName, usize>,
-    pub(super) unread: ParseProblems,
 }
 
 impl VlanDump {
     /// Parses one message. A port without VLANs is omitted, as in iproute2. So is a guest's port.
-    pub(super) fn add_message(&mut self, message: &[u8], names: &Names) {
+    pub(super) fn add_message(
+        &mut self,
+        message: &[u8],
+        names: &Names,
+        unread: &mut ParseProblems,
+    ) {
         let Some((index, attributes)) = index_and_attributes(message) else {
-            self.unread.add("a message on a bridge's port is too short");
+            unread.add("a message on a bridge's port is too short");
             return;
         };
         let name = match (names.get(&index), find_interface_name(attributes)) {
             (Some(name), _) => name.clone(),
             (None, Some(Ok(name))) => name,
             (None, _) => {
-                self.unread
-                    .add(format!("interface {index} has VLANs, but no name"));
+                unread.add(format!("interface {index} has VLANs, but no name"));
                 return;
             }
         };
@@ -43,13 +46,12 @@ impl VlanDump {
             return;
         }
 
-        let mut bad = Vec::new();
-        let ranges = read_ranges(attributes, &mut bad);
+        let (ranges, mut bad) = read_ranges(attributes);
         if !ranges.is_empty() {
             bad.extend(self.store_port(name.clone(), ranges));
         }
         for why in bad {
-            self.unread.add(format!("{name}: VLANs: {why}"));
+            unread.add(format!("{name}: VLANs: {why}"));
         }
     }
 
@@ -71,30 +73,21 @@ impl VlanDump {
     }
 }
 
-/// Returns the VLAN ranges in a port's attributes, and adds an error to `bad` for each unreadable one.
-pub(super) fn read_ranges(attributes: &[u8], bad: &mut Vec<String>) -> Vec<VlanRange> {
-    let mut tables = Vec::new();
-    for_each_attribute(
-        attributes,
-        |attribute| {
-            if attribute.kind == libc::IFLA_AF_SPEC {
-                tables.push(attribute.bytes);
-            }
-            Ok(())
-        },
-        |why| bad.push(why),
-    );
+/// Returns the VLAN ranges in a port's attributes, and an error for each unreadable one.
+pub(super) fn read_ranges(attributes: &[u8]) -> (Vec<VlanRange>, Vec<String>) {
+    let (mut vlans, mut bad_entries) = (Ranges::default(), Vec::new());
+    let mut bad = for_each_attribute(attributes, |table| {
+        if table.kind == libc::IFLA_AF_SPEC {
+            bad_entries.extend(for_each_attribute(table.bytes, |entry| vlans.add(&entry)));
+        }
+        Ok(())
+    });
 
-    let mut vlans = Ranges::default();
-    for table in tables {
-        for_each_attribute(
-            table,
-            |entry| vlans.add_attribute(&entry),
-            |why| bad.push(why),
-        );
+    bad.append(&mut bad_entries);
+    if let Some(begun) = vlans.begun {
+        bad.push(format!("the range from {} does not end", begun.vid));
     }
-    bad.extend(vlans.unclosed_range_error());
-    vlans.ranges
+    (vlans.ranges, bad)
 }
 
 #[derive(Default)]
@@ -105,7 +98,7 @@ struct Ranges {
 
 impl Ranges {
     /// Adds one VLAN, or the start or the end of a range of VLANs.
-    fn add_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
+    fn add(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
         let AfSpecBridge::VlanInfo(info) = AfSpecBridge::parse(&attribute.whole)? else {
             return Ok(());
         };
@@ -135,11 +128,6 @@ impl Ranges {
         range.join(&mut self.ranges);
         Ok(())
     }
-
-    fn unclosed_range_error(&self) -> Option<String> {
-        let begun = self.begun.as_ref()?;
-        Some(format!("the range from {} does not end", begun.vid))
-    }
 }
 
 #[cfg(test)]
@@ -166,7 +154,8 @@ mod tests {
     fn check(entries: &[(u16, u16)], expect: &Expect) {
         let mut found = VlanDump::default();
         let names = Names::from([(7, IfaceName::new("bond0").unwrap())]);
-        found.add_message(&message(entries), &names);
+        let mut unread = ParseProblems::default();
+        found.add_message(&message(entries), &names, &mut unread);
         let ranges = found.ports.iter().flat_map(|port| &port.vlans);
         let mut actual: Vec<String> = ranges
             .map(|range| {
@@ -175,7 +164,7 @@ mod tests {
                 format!("{}-{}{pvid}{untagged}", range.first, range.last)
             })
             .collect();
-        actual.extend(found.unread.into_messages());
+        actual.extend(unread.into_messages());
         expect.assert_eq(&actual.join("; "));
     }
 

@@ -44,7 +44,7 @@ fn list_uplinks<'a>(
 ) -> Option<Vec<Heard>> {
     let mut by_vlan = BTreeMap::new();
     for uplink in uplinks {
-        let table = PortTable::read(uplink.ifindex?).ok()?;
+        let table = PortTable::read(uplink.ifindex?).ok()?.value;
         if table.is_cut() {
             traffic.flooded.extend(uplink.master.clone());
             return None;
@@ -86,7 +86,7 @@ pub(super) fn update_inner(
             continue;
         };
 
-        let mut learnt = Vec::from_iter(table.learnt.into_iter().map(|(_, mac, _)| mac));
+        let mut learnt = Vec::from_iter(table.value.learnt.into_iter().map(|(_, mac, _)| mac));
         learnt.retain(|mac| mac != own);
         learnt.sort_unstable();
         learnt.dedup();

@@ -6,10 +6,10 @@ use facts::name::IfaceName;
 use facts::name::hardware_address::HardwareAddress;
 use facts::network::routes::RouteOrigin;
 use ipnet::IpNet;
-use netlink_packet_core::{parse_u16, parse_u32};
+use netlink_packet_core::{parse_ip, parse_u16, parse_u32};
 use nix::libc;
 
-use crate::host::netlink::attribute::for_each_attribute;
+use crate::host::netlink::attribute::{find_attribute, u32_attribute};
 
 /// Sizes of the kernel's `struct rtmsg`, `struct ndmsg`, `struct ifinfomsg` and `struct rtnexthop`.
 pub(super) const ROUTE_BYTES: usize = 12;
@@ -57,8 +57,7 @@ impl KernelRoute {
         };
         let flags = parse_u32(message.get(8..12)?).ok()?;
         let attributes = message.get(ROUTE_BYTES..)?;
-        let address =
-            find_attribute(attributes, libc::RTA_DST).map_or(Some(any), parse_ip_address)?;
+        let address = find_attribute(attributes, libc::RTA_DST).map_or(Ok(any), parse_ip);
 
         let is_local = kind == libc::RTN_LOCAL;
         let discards = kind >= libc::RTN_BLACKHOLE;
@@ -70,7 +69,7 @@ impl KernelRoute {
         };
 
         Some(Self {
-            destination: IpNet::new(address, bits).ok()?,
+            destination: IpNet::new(address.ok()?, bits).ok()?,
             metric: u32_attribute(attributes, libc::RTA_PRIORITY).unwrap_or(0),
             origin: route_origin(protocol, &hops),
             is_main: table == libc::RT_TABLE_MAIN && flags & libc::RTM_F_CLONED == 0,
@@ -121,7 +120,7 @@ fn parse_hop(interface: u32, attributes: &[u8]) -> Hop {
     let gateway = find_attribute(attributes, libc::RTA_GATEWAY).or_else(via);
     Hop {
         interface,
-        gateway: gateway.and_then(parse_ip_address),
+        gateway: gateway.and_then(|bytes| parse_ip(bytes).ok()),
     }
 }
 
@@ -154,8 +153,8 @@ impl KernelNeighbour {
         let attributes = message.get(NEIGHBOUR_BYTES..)?;
         // The kernel includes the hardware address only in a valid state. On a tunnel it is an IP
         // address.
-        let mac = find_attribute(attributes, libc::NDA_LLADDR)
-            .filter(|bytes| parse_ip_address(bytes).is_none());
+        let mac =
+            find_attribute(attributes, libc::NDA_LLADDR).filter(|bytes| parse_ip(bytes).is_err());
         let state = match mac.and_then(HardwareAddress::from_bytes) {
             _ if state & libc::NUD_FAILED != 0 => NeighbourState::Failed,
             _ if state & libc::NUD_INCOMPLETE != 0 => NeighbourState::Asked,
@@ -163,7 +162,7 @@ impl KernelNeighbour {
             _ => NeighbourState::Undecided,
         };
         Some(Self {
-            address: parse_ip_address(find_attribute(attributes, libc::NDA_DST)?)?,
+            address: parse_ip(find_attribute(attributes, libc::NDA_DST)?).ok()?,
             interface: interface_index(message)?,
             state,
         })
@@ -224,32 +223,6 @@ fn has_ip_family(message: &[u8]) -> bool {
     matches!(family, Some(libc::AF_INET | libc::AF_INET6))
 }
 
-/// Returns the payload of an attribute.
-fn find_attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
-    let mut found = None;
-    for_each_attribute(
-        attributes,
-        |attribute| {
-            if attribute.kind == kind {
-                found = Some(attribute.bytes);
-            }
-            Ok(())
-        },
-        |_| {},
-    );
-    found
-}
-
 fn u16_attribute(attributes: &[u8], kind: u16) -> Option<u16> {
     parse_u16(find_attribute(attributes, kind)?).ok()
-}
-
-fn u32_attribute(attributes: &[u8], kind: u16) -> Option<u32> {
-    parse_u32(find_attribute(attributes, kind)?).ok()
-}
-
-fn parse_ip_address(bytes: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .ok()
 }

@@ -1,10 +1,11 @@
-//! Routes and neighbour entries. Only the routing table is dumped. Everything else is a request for
+//! Routes and neighbour entries. Only the two tables are dumped. Everything else is a request for
 //! one object, so its cost does not depend on the number of guests.
 
 mod listen;
 mod message;
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::io;
 
 use facts::name::hardware_address::HardwareAddress;
@@ -16,7 +17,7 @@ use nix::libc;
 pub(crate) use listen::{RoutingListener, RoutingNotice};
 pub(crate) use message::{Hop, KernelLink, KernelNeighbour, KernelRoute, NeighbourState};
 
-use super::dump::{DumpRequest, NetlinkError, request_dump};
+use super::dump::{DumpRequest, KernelAnswer, NetlinkError, request_dump};
 use super::header::{HEADER_BYTES, NLMSG_ERROR, with_header};
 use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
 
@@ -31,7 +32,7 @@ pub(crate) fn routes(
     limit: usize,
     filter: impl Fn(&KernelRoute) -> bool,
 ) -> Result<(Vec<KernelRoute>, usize), NetlinkError> {
-    let take = |(kept, listed): &mut (Vec<KernelRoute>, usize), message: &[u8]| {
+    let take = |(kept, listed): &mut (Vec<KernelRoute>, usize), message: &[u8], _: &mut _| {
         *listed += 1;
         if kept.len() < limit {
             kept.extend(KernelRoute::parse(message).filter(&filter));
@@ -39,6 +40,25 @@ pub(crate) fn routes(
     };
     // An interrupted dump is good enough: the change that interrupted it causes another one.
     request_dump(&DumpRequest::ROUTES, Default::default, take).map(|answer| answer.value)
+}
+
+/// Returns the hardware addresses of a neighbour, if it is on a directly connected network. The rest
+/// of the table, which can be long and changes constantly, is discarded.
+pub(crate) fn neighbour_hardware_addresses(
+    address: IpAddr,
+) -> Result<KernelAnswer<BTreeSet<HardwareAddress>>, NetlinkError> {
+    request_dump(
+        &DumpRequest::NEIGHBOURS,
+        BTreeSet::new,
+        |all, message, _| {
+            if let Some(entry) = KernelNeighbour::parse(message)
+                && entry.address == address
+                && let NeighbourState::Valid(mac) = entry.state
+            {
+                all.insert(mac);
+            }
+        },
+    )
 }
 
 /// A socket for requests that have one answer.

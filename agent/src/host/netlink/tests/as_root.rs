@@ -62,8 +62,8 @@ fn neighbour_lookup_returns_resolved_addresses() {
             ));
         }
         let by = |address: &str| {
-            let answer = neighbour_hardware_addresses(address.parse().unwrap()).unwrap();
-            assert_eq!(answer.problems, Vec::<String>::new());
+            let answer = routing::neighbour_hardware_addresses(address.parse().unwrap()).unwrap();
+            assert_eq!(answer.problems.into_messages(), Vec::<String>::new());
             let by: Vec<String> = answer.value.iter().map(ToString::to_string).collect();
             by.join(" ")
         };
@@ -112,7 +112,8 @@ fn learnt_addresses_are_counted_for_the_given_ports() {
         let names = names_of(&found.value);
         let eno1 = names.iter().find(|(_, name)| name.as_str() == "eno1");
         let learnt = learnt_addresses([*eno1.unwrap().0]).unwrap();
-        assert_eq!((found.problems, learnt.problems), (vec![], vec![]));
+        assert_eq!(found.problems.into_messages(), Vec::<String>::new());
+        assert_eq!(learnt.problems.into_messages(), Vec::<String>::new());
         let rows: Vec<String> = learnt
             .value
             .iter()
@@ -141,7 +142,7 @@ fn interfaces_of_guests_are_left_out() {
         run("ip link set fwpr100p0 master vmbr0v30");
         run("ip addr add 169.254.0.1/16 dev fwbr100i0");
         let found = links().unwrap();
-        assert_eq!(found.problems, Vec::<String>::new());
+        assert_eq!(found.problems.into_messages(), Vec::<String>::new());
         let has = |name: &str| found.value.iter().any(|link| link.name.as_str() == name);
         assert_eq!(["vmbr0v30", "ln_zone", "pr_zone"].map(has), [true; 3]);
         assert_eq!(["fwbr100i0", "fwln100i0", "fwpr100p0"].map(has), [false; 3]);

@@ -9,7 +9,7 @@ use core::net::IpAddr;
 use facts::proxmox::guests::Guests;
 
 use crate::host::Host;
-use crate::host::netlink;
+use crate::host::netlink::routing::neighbour_hardware_addresses;
 use crate::source::corosync::conf;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -18,8 +18,7 @@ pub(super) fn mark_qnetd(host: &Host, mut guests: Guests, builder: &mut ReadingB
     let Some(qnetd) = qnetd_address(host).filter(|_| !host.is_captured()) else {
         return guests;
     };
-    let Some(addresses) = builder.kernel_answer(netlink::neighbour_hardware_addresses(qnetd))
-    else {
+    let Some(addresses) = builder.kernel_answer(neighbour_hardware_addresses(qnetd)) else {
         return guests;
     };
 
