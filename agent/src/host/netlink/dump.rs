@@ -13,11 +13,12 @@ use netlink_packet_core::{NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NetlinkBuf
 use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{setsockopt, sockopt::ReceiveTimeout};
-use nix::sys::time::TimeVal;
+use socket2::SockRef;
 
 use super::attribute::ParseProblems;
-use super::header::{NLMSG_DONE, NLMSG_ERROR, NLMSG_OVERRUN, with_header};
+use super::header::{
+    NLMSG_DONE, NLMSG_ERROR, NLMSG_OVERRUN, push_attribute, request_header, with_header,
+};
 
 /// The time limit for one dump. It takes milliseconds unless the kernel's lock is held.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -57,7 +58,6 @@ pub(crate) enum NetlinkError {
 pub(super) struct DumpRequest {
     what: &'static str,
     message_type: u16,
-    answer_type: u16,
     family: u8,
     /// Length of the request's fixed header. It is all zeros, except for `family` and `port`.
     fixed_bytes: usize,
@@ -81,7 +81,6 @@ impl DumpRequest {
     pub(super) const LINKS: Self = Self {
         what: "links",
         message_type: libc::RTM_GETLINK,
-        answer_type: libc::RTM_NEWLINK,
         family: libc::AF_UNSPEC as u8,
         fixed_bytes: LINK_BYTES,
         port: 0,
@@ -96,27 +95,18 @@ impl DumpRequest {
     pub(super) const ADDRESSES: Self = Self {
         what: "addresses",
         message_type: libc::RTM_GETADDR,
-        answer_type: libc::RTM_NEWADDR,
-        family: libc::AF_UNSPEC as u8,
         fixed_bytes: ADDRESS_BYTES,
-        port: 0,
-        filter: None,
-        max_messages: usize::MAX,
+        ..Self::NEIGHBOURS
     };
     pub(super) const BRIDGE_VLANS: Self = Self {
         what: "VLANs of bridges",
-        message_type: libc::RTM_GETLINK,
-        answer_type: libc::RTM_NEWLINK,
         family: libc::AF_BRIDGE as u8,
-        fixed_bytes: LINK_BYTES,
-        port: 0,
         filter: Some(RTEXT_FILTER_BRVLAN_COMPRESSED),
-        max_messages: usize::MAX,
+        ..Self::LINKS
     };
     pub(super) const NEIGHBOURS: Self = Self {
         what: "neighbours",
         message_type: libc::RTM_GETNEIGH,
-        answer_type: libc::RTM_NEWNEIGH,
         family: libc::AF_UNSPEC as u8,
         fixed_bytes: NEIGHBOUR_BYTES,
         port: 0,
@@ -126,7 +116,6 @@ impl DumpRequest {
     pub(super) const ROUTES: Self = Self {
         what: "routes",
         message_type: libc::RTM_GETROUTE,
-        answer_type: libc::RTM_NEWROUTE,
         // `struct rtmsg` has the size of `struct ndmsg`.
         ..Self::NEIGHBOURS
     };
@@ -137,7 +126,6 @@ impl DumpRequest {
         Self {
             what: "learnt addresses",
             message_type: libc::RTM_GETNEIGH,
-            answer_type: libc::RTM_NEWNEIGH,
             family: libc::AF_BRIDGE as u8,
             fixed_bytes: LINK_BYTES,
             port,
@@ -147,26 +135,12 @@ impl DumpRequest {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let mut body = vec![0; self.fixed_bytes];
-        if let Some(first) = body.first_mut() {
-            *first = self.family;
-        }
-        if let Some(index) = body.get_mut(4..8) {
-            index.copy_from_slice(&self.port.to_ne_bytes());
-        }
+        let mut body = request_header(self.family, self.port, self.fixed_bytes);
         if let Some(filter) = self.filter {
-            const ATTRIBUTE_BYTES: u16 = 8;
-            body.extend(ATTRIBUTE_BYTES.to_ne_bytes());
-            body.extend(libc::IFLA_EXT_MASK.to_ne_bytes());
-            body.extend(filter.to_ne_bytes());
+            push_attribute(&mut body, libc::IFLA_EXT_MASK, &filter.to_ne_bytes());
         }
-
-        with_header(
-            self.message_type,
-            NLM_F_REQUEST | NLM_F_DUMP,
-            SEQUENCE,
-            &body,
-        )
+        let flags = NLM_F_REQUEST | NLM_F_DUMP;
+        with_header(self.message_type, flags, SEQUENCE, &body)
     }
 }
 
@@ -270,11 +244,9 @@ fn open_socket_with_deadline(end: Instant) -> Result<Socket, NetlinkError> {
 
     let left = end.saturating_duration_since(Instant::now());
     let left = left.max(Duration::from_millis(1));
-    let left = TimeVal::new(
-        left.as_secs().try_into().unwrap_or(i64::MAX),
-        left.subsec_micros().into(),
-    );
-    setsockopt(&socket, ReceiveTimeout, &left).map_err(|errno| failed(errno.into()))?;
+    SockRef::from(&socket)
+        .set_read_timeout(Some(left))
+        .map_err(failed)?;
     Ok(socket)
 }
 
@@ -314,7 +286,8 @@ impl DumpReader<'_> {
                 }
                 NLMSG_ERROR => self.check_error(message.payload())?,
                 NLMSG_OVERRUN => return Ok(Some(DumpEnd::Lost)),
-                message_type if message_type == self.request.answer_type => {
+                // The kernel numbers the types of each object as NEW, DEL, GET, and answers with NEW.
+                message_type if message_type == self.request.message_type - 2 => {
                     take(message.payload());
                     self.taken += 1;
                     if self.taken >= self.request.max_messages {

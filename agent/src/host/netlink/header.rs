@@ -35,3 +35,20 @@ pub(super) fn with_header(message_type: u16, flags: u16, sequence: u32, body: &[
     bytes.extend(body);
     bytes
 }
+
+/// Builds a `struct ifinfomsg` or a `struct ndmsg`, which start alike.
+pub(super) fn request_header(family: u8, interface: u32, length: usize) -> Vec<u8> {
+    let mut header = vec![family, 0, 0, 0];
+    header.extend(interface.to_ne_bytes());
+    header.resize(length, 0);
+    header
+}
+
+/// Appends an attribute to a netlink request, padded to four bytes.
+pub(super) fn push_attribute(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
+    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
+    request.extend(length.to_ne_bytes());
+    request.extend(kind.to_ne_bytes());
+    request.extend(value);
+    request.resize(request.len().next_multiple_of(4), 0);
+}

@@ -8,7 +8,8 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::attribute::{attribute_payloads, find_attribute};
-use super::routing::{Kernel, push_attribute};
+use super::header::push_attribute;
+use super::routing::Kernel;
 
 /// Size of the kernel's `struct genlmsghdr`: command, version and padding.
 const HEADER_BYTES: usize = 4;

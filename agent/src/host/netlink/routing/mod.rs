@@ -18,7 +18,7 @@ pub(crate) use listen::{RoutingListener, RoutingNotice};
 pub(crate) use message::{Hop, KernelLink, KernelNeighbour, KernelRoute, NeighbourState};
 
 use super::dump::{DumpRequest, KernelAnswer, NetlinkError, request_dump};
-use super::header::{HEADER_BYTES, NLMSG_ERROR, with_header};
+use super::header::{HEADER_BYTES, NLMSG_ERROR, push_attribute, request_header, with_header};
 use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
 
 /// Receive buffer size. The largest answer is a link without its virtual functions.
@@ -190,23 +190,6 @@ impl Kernel {
         }
         Err(errno.into())
     }
-}
-
-/// Builds a `struct ifinfomsg` or a `struct ndmsg`, which start alike.
-fn request_header(family: u8, interface: u32, length: usize) -> Vec<u8> {
-    let mut header = vec![family, 0, 0, 0];
-    header.extend(interface.to_ne_bytes());
-    header.resize(length, 0);
-    header
-}
-
-/// Appends an attribute to a netlink request, padded to four bytes.
-pub(super) fn push_attribute(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
-    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
-    request.extend(length.to_ne_bytes());
-    request.extend(kind.to_ne_bytes());
-    request.extend(value);
-    request.resize(request.len().next_multiple_of(4), 0);
 }
 
 fn address_family(address: IpAddr) -> u8 {
