@@ -6,13 +6,12 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, ChildStderr, ChildStdout, Command as Process, ExitStatus, Stdio};
+use std::process::{Child, Command as Process, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::{PollFd, PollFlags};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
@@ -20,6 +19,7 @@ use super::file::{MAX_TEXT_BYTES, into_text, is_not_found_error};
 use super::hang_guard::{StuckProcess, open_with_shared_lock};
 use super::timeouts::{Resource, Timeouts};
 use super::{CEPH, COROSYNC, HostError};
+use crate::process::wait::poll_until;
 
 /// First interval for polling whether a tool has exited. It usually exits right after closing its
 /// pipes.
@@ -246,9 +246,13 @@ fn collect_output(
 
     let mut output = RawOutput::default();
     while out.is_some() || err.is_some() {
-        if !wait_readable(out.as_ref(), err.as_ref(), until)? {
+        if Instant::now() >= until {
             return Ok(None);
         }
+        let pipes = [out.as_ref().map(AsFd::as_fd), err.as_ref().map(AsFd::as_fd)];
+        let open = pipes.into_iter().flatten();
+        let mut fds = Vec::from_iter(open.map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
+        poll_until(&mut fds, until)?;
         read_chunk(&mut out, &mut output.stdout)?;
         read_chunk(&mut err, &mut output.stderr)?;
     }
@@ -263,35 +267,6 @@ fn collect_output(
         }
         thread::sleep(pause);
         pause = MAX_POLL_INTERVAL.min(pause * 2);
-    }
-}
-
-/// Waits until a pipe is readable or closed. Returns `false` on timeout.
-fn wait_readable(
-    out: Option<&ChildStdout>,
-    err: Option<&ChildStderr>,
-    until: Instant,
-) -> io::Result<bool> {
-    let pipes = [out.map(AsFd::as_fd), err.map(AsFd::as_fd)];
-    let mut fds: Vec<PollFd> = pipes
-        .into_iter()
-        .flatten()
-        .map(|pipe| PollFd::new(pipe, PollFlags::POLLIN))
-        .collect();
-
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(false);
-        }
-
-        // Round up: a timeout of zero would spin during the last millisecond.
-        let left_ms = u16::try_from(left.as_millis() + 1).unwrap_or(u16::MAX);
-        match poll(&mut fds, PollTimeout::from(left_ms)) {
-            Ok(0) | Err(Errno::EINTR) => {}
-            Ok(_) => return Ok(true),
-            Err(error) => return Err(error.into()),
-        }
     }
 }
 

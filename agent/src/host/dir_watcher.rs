@@ -10,7 +10,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use inotify::{Inotify, WatchMask};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::{PollFd, PollFlags};
+
+use crate::process::wait::poll_until;
 
 /// Size of the buffer for inotify events. It can be small, because their contents are ignored.
 const BUFFER_BYTES: usize = 4 << 10;
@@ -73,14 +75,12 @@ pub(crate) fn pause(stop: &impl AsFd, max_wait: Duration) -> WaitOutcome {
 fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, max_wait: Duration) -> WaitOutcome {
     let until = Instant::now() + max_wait;
     loop {
-        let left = until.saturating_duration_since(Instant::now());
-        // Rounded up: a wait of less than a millisecond must not spin.
-        let timeout = PollTimeout::try_from(left + Duration::from_millis(1));
         let mut fds = vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
         if let Some(inotify) = inotify {
             fds.push(PollFd::new(inotify.as_fd(), PollFlags::POLLIN));
         }
-        let polled = poll(&mut fds, timeout.unwrap_or(PollTimeout::MAX));
+        // After an error, the loop goes on.
+        let _ = poll_until(&mut fds, until);
 
         if fds.first().is_some_and(is_ready) {
             return WaitOutcome::Stopped;
@@ -88,7 +88,7 @@ fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, max_wait: Duration) -> Wait
         if fds.get(1).is_some_and(is_ready) {
             return WaitOutcome::Changed;
         }
-        if polled == Ok(0) || Instant::now() >= until {
+        if Instant::now() >= until {
             return WaitOutcome::TimeOut;
         }
     }

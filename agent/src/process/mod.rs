@@ -9,3 +9,4 @@ pub(crate) mod log;
 pub(crate) mod privilege;
 pub(crate) mod runtime;
 pub(crate) mod tick;
+pub(crate) mod wait;

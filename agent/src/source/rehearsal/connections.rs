@@ -13,10 +13,11 @@ use facts::parse::proc::{TcpConnection, tcp_connections};
 use facts::proxmox::storage::{StorageConfig, StorageKind};
 use facts::system::rehearsal::{BlockedConnection, Service};
 use ipnet::IpNet;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::{PollFd, PollFlags};
 use socket2::{Domain, Socket, Type};
 
 use crate::host::Host;
+use crate::process::wait::poll_until;
 use crate::source::corosync::conf;
 use crate::source::network::routes;
 use crate::source::proxmox::{ceph, storage};
@@ -192,13 +193,7 @@ fn bound_socket(source: IpAddr) -> io::Result<Socket> {
 
 fn is_connected_by(socket: &Socket, until: Instant) -> bool {
     let mut wanted = [PollFd::new(socket.as_fd(), PollFlags::POLLOUT)];
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        let timeout = PollTimeout::try_from(left).unwrap_or(PollTimeout::ZERO);
-        if poll(&mut wanted, timeout).is_ok() || left.is_zero() {
-            break;
-        }
-    }
+    while !poll_until(&mut wanted, until).unwrap_or(false) && Instant::now() < until {}
 
     // A server may reset a silent client after it has let it in.
     let error = socket.take_error().ok().flatten().map(|error| error.kind());

@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use netlink_sys::Socket;
 use nix::errno::Errno;
 use nix::libc;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::{PollFd, PollFlags};
 
 use super::message::{KernelNeighbour, KernelRoute, NeighbourState, interface_index};
 use crate::host::netlink::header::{HEADER_BYTES, parse_header};
+use crate::process::wait::poll_until;
 
 const RTNLGRP_NEXTHOP: u32 = 32;
 /// The kernel removes IPv4 routes without a notification when their link, address or next hop goes.
@@ -66,15 +67,10 @@ impl RoutingListener {
         deadline: Instant,
         mut take: impl FnMut(RoutingNotice),
     ) -> io::Result<()> {
-        let left = deadline.saturating_duration_since(Instant::now());
-        // `poll` rounds down to milliseconds.
-        let timeout = PollTimeout::try_from(left + Duration::from_millis(1));
         let sockets = [&self.routes, &self.neighbours];
         let mut waiting = sockets.map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
-        match poll(&mut waiting, timeout.unwrap_or(PollTimeout::MAX)) {
-            Ok(0) | Err(Errno::EINTR) => return Ok(()),
-            Ok(_) => {}
-            Err(errno) => return Err(errno.into()),
+        if !poll_until(&mut waiting, deadline)? {
+            return Ok(());
         }
 
         // Read in batches: waking up costs more than reading.

@@ -15,11 +15,13 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use facts::network::active_tests::{Delivery, Echo};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::{PollFd, PollFlags};
 
 use forgery::Forgeries;
 use path::Path;
 use responder::Responder;
+
+use crate::process::wait::poll_until;
 pub(super) use target::{Own, Plan};
 
 /// The number of steps in a round that measures loss. A round without any has only the first.
@@ -160,14 +162,10 @@ fn receive_answers(paths: &mut [Path], limit: Duration) {
             sockets.extend(path.sockets().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
         }
 
-        if sockets.is_empty() {
+        if sockets.is_empty() || Instant::now() > end {
             return;
         }
-        let Some(left) = end.checked_duration_since(Instant::now()) else {
-            return;
-        };
-        let timeout = PollTimeout::try_from(left + Duration::from_millis(1));
         // After an interruption, the loop goes on.
-        let _ = poll(&mut sockets, timeout.unwrap_or(PollTimeout::ZERO));
+        let _ = poll_until(&mut sockets, end);
     }
 }
