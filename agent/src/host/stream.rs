@@ -167,39 +167,18 @@ pub(crate) fn read_line_limited(
     max_bytes: usize,
 ) -> io::Result<LineRead> {
     line.clear();
-    let mut is_too_long = false;
-    loop {
-        let buffer = match lines.fill_buf() {
-            Ok(buffer) => buffer,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error),
-        };
-        if buffer.is_empty() {
-            return Ok(LineRead {
-                is_last: true,
-                is_too_long,
-            });
-        }
+    lines.take(max_bytes as u64 + 1).read_until(b'\n', line)?;
+    let has_newline = line.pop_if(|last| *last == b'\n').is_some();
 
-        let mut pieces = buffer.splitn(2, |byte| *byte == b'\n');
-        let piece = pieces.next().unwrap_or_default();
-        let line_ends = pieces.next().is_some();
-        if !is_too_long && line.len() + piece.len() <= max_bytes {
-            line.extend_from_slice(piece);
-        } else {
-            is_too_long = true;
-            line.clear();
-        }
-
-        let used = piece.len() + usize::from(line_ends);
-        lines.consume(used);
-        if line_ends {
-            return Ok(LineRead {
-                is_last: false,
-                is_too_long,
-            });
-        }
+    let is_too_long = line.len() > max_bytes;
+    if is_too_long {
+        line.clear();
+        lines.skip_until(b'\n')?;
     }
+    Ok(LineRead {
+        is_last: !has_newline && !is_too_long,
+        is_too_long,
+    })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::hang_guard::HangGuard;
 use super::mounts::{MountTable, ServedMounts, local_storage};
@@ -155,15 +155,11 @@ impl Timeouts {
 
     /// Acquires a command slot. Returns `None` if none becomes free within the deadline.
     pub(super) fn acquire_slot(&self) -> Option<CommandSlot> {
-        let until = Instant::now() + self.deadline;
-        let mut taken = locked(&self.slots.taken);
-        while *taken >= self.slots.max {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return None;
-            }
-            let woken = self.slots.freed.wait_timeout(taken, left);
-            taken = woken.unwrap_or_else(PoisonError::into_inner).0;
+        let CommandSlots { taken, freed, max } = &*self.slots;
+        let woken = freed.wait_timeout_while(locked(taken), self.deadline, |taken| *taken >= *max);
+        let (mut taken, wait) = woken.unwrap_or_else(PoisonError::into_inner);
+        if wait.timed_out() {
+            return None;
         }
 
         *taken += 1;

@@ -12,6 +12,7 @@ use proto::token::{JoinToken, fingerprint};
 use proto::v1::enrolment_client::EnrolmentClient;
 use proto::v1::{self, EnrolRequest, Software};
 use rustls::CertificateError;
+use rustls::Error::InvalidCertificate;
 use tonic::{Code, Status};
 
 use super::certificate::{NoCertificate, uris};
@@ -50,10 +51,7 @@ pub(crate) enum ExchangeError {
     #[error("cannot create the key")]
     Key { source: rcgen::Error },
     #[error("the collector's answer is invalid")]
-    Answer {
-        #[source]
-        what: BadAnswer,
-    },
+    Answer(#[from] BadAnswer),
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
@@ -79,12 +77,6 @@ pub(crate) enum BadAnswer {
     },
     #[error("cannot use its certificates with this node's key")]
     OtherKey(#[source] TlsError),
-}
-
-impl From<BadAnswer> for ExchangeError {
-    fn from(what: BadAnswer) -> Self {
-        Self::Answer { what }
-    }
 }
 
 /// The address and the token that a node joins with.
@@ -227,22 +219,14 @@ fn error_from_status(status: Status) -> ExchangeError {
 /// Classifies the failure of an unauthenticated connection by its root cause.
 fn error_from_dial(address: &str, error: DialError) -> ExchangeError {
     let is_other_ca = matches!(
-        certificate_error(&error),
-        Some(CertificateError::UnknownIssuer)
+        tls_error(&error),
+        Some(InvalidCertificate(CertificateError::UnknownIssuer))
     );
     let address = address.to_owned();
     match error {
         DialError::Address { address } => ExchangeError::Address { address },
         DialError::Connect { .. } if is_other_ca => ExchangeError::OtherCollector { address },
         source => ExchangeError::NoAnswer { address, source },
-    }
-}
-
-/// Returns the error in the peer's certificate, if that was the cause.
-fn certificate_error(error: &DialError) -> Option<&CertificateError> {
-    match tls_error(error)? {
-        rustls::Error::InvalidCertificate(why) => Some(why),
-        _ => None,
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::process::lock::locked;
 
 /// A handle to the newest readings. Clones share them.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct LatestFacts {
     table: Arc<Mutex<FactTable>>,
     count: watch::Sender<u64>,
@@ -23,15 +23,6 @@ struct FactTable {
     /// The newest reading of each kind, with the value of `count` at the time it was stored.
     facts: BTreeMap<Family, (u64, Arc<ReadFact>)>,
     dropped_announcements: u64,
-}
-
-impl Default for LatestFacts {
-    fn default() -> Self {
-        Self {
-            table: Arc::default(),
-            count: watch::Sender::new(0),
-        }
-    }
 }
 
 impl LatestFacts {

@@ -13,33 +13,24 @@ const MAX_BODY_BYTES: usize = FIXED_BYTES + MAX_CURSOR_BYTES + MAX_JSON_BYTES;
 /// The largest plausible jump between the numbers of two adjacent records.
 const MAX_LEAP: u64 = 1 << 20;
 
-/// The kind of a record.
+/// The kind of a record, with its code on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordKind {
     /// A journal entry, stored as a `JournalEvent`. Its cursor is in the record's own cursor field.
-    Journal,
+    Journal = 1,
     /// Something that changed on the node.
-    Change,
+    Change = 2,
     /// A stretch of the journal that could not be read: a [`JournalGap`].
-    Gap,
+    Gap = 3,
     /// Irrelevant entries were skipped; only the journal cursor advanced.
-    Passed,
+    Passed = 4,
 }
 
 impl RecordKind {
     const ALL: [Self; 4] = [Self::Journal, Self::Change, Self::Gap, Self::Passed];
 
-    fn code(self) -> u8 {
-        match self {
-            Self::Journal => 1,
-            Self::Change => 2,
-            Self::Gap => 3,
-            Self::Passed => 4,
-        }
-    }
-
     fn from_code(code: u8) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.code() == code)
+        Self::ALL.into_iter().find(|kind| *kind as u8 == code)
     }
 }
 
@@ -76,7 +67,7 @@ pub(super) fn encode(number: u64, new: &NewRecord, bytes: &mut Vec<u8>) {
     let cursor = new.cursor.as_deref().unwrap_or_default().as_bytes();
     let mut body = Vec::with_capacity(FIXED_BYTES + cursor.len() + new.json.len());
     body.extend_from_slice(&number.to_le_bytes());
-    body.push(new.kind.code());
+    body.push(new.kind as u8);
     let cursor_len = u16::try_from(cursor.len()).unwrap_or(u16::MAX);
     body.extend_from_slice(&cursor_len.to_le_bytes());
     body.extend_from_slice(cursor);
@@ -179,39 +170,13 @@ pub(super) fn le_u32(bytes: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?))
 }
 
-const TABLE: [u32; 256] = crc_table();
-
-#[allow(clippy::indexing_slicing, reason = "evaluated at compile time")]
-const fn crc_table() -> [u32; 256] {
-    let mut table = [0; 256];
-    let mut index = 0;
-    while index < 256 {
-        #[allow(clippy::cast_possible_truncation, reason = "below 256")]
-        let mut value = index as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            value = if value & 1 == 1 {
-                (value >> 1) ^ 0xedb8_8320
-            } else {
-                value >> 1
-            };
-            bit += 1;
-        }
-        table[index] = value;
-        index += 1;
-    }
-    table
-}
-
 /// CRC-32 as in Ethernet and gzip.
 pub(super) fn checksum(parts: &[&[u8]]) -> u32 {
-    let mut value = u32::MAX;
-    for byte in parts.iter().flat_map(|part| part.iter()) {
-        let [low, ..] = value.to_le_bytes();
-        let entry = TABLE.get(usize::from(low ^ byte)).copied();
-        value = (value >> 8) ^ entry.unwrap_or_default();
+    let mut crc = flate2::Crc::new();
+    for part in parts {
+        crc.update(part);
     }
-    !value
+    crc.sum()
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) const MAX_IN_FLIGHT_BYTES: usize = 1 << 20;
 /// The delay before retrying a failed spool read.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct EventQueue {
     pub(super) spool_id: Vec<u8>,
     /// The number that the next record in the on-disk queue will get.
@@ -47,14 +47,7 @@ impl EventQueue {
         Self {
             spool_id,
             next,
-            kept: 0,
-            read: 0,
-            sent: 0,
-            waiting: VecDeque::new(),
-            in_flight: VecDeque::new(),
-            is_being_read: false,
-            not_before: Duration::ZERO,
-            missing: 0,
+            ..Self::default()
         }
     }
 

@@ -15,7 +15,8 @@ use proto::v1::fleet_client::FleetClient;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tonic::codegen::tokio_stream::Stream;
+use tonic::codegen::tokio_stream::StreamExt as _;
+use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::backoff::Backoff;
@@ -201,7 +202,8 @@ impl CollectorLink {
         }
 
         let mut client = FleetClient::new(channel);
-        let answered = timeout(TIMEOUT, client.stream(Messages(messages))).await;
+        let messages = ReceiverStream::new(messages).map(proto::codec::pack);
+        let answered = timeout(TIMEOUT, client.stream(messages)).await;
         let incoming = answered.map_err(|_| StreamEnd::NotTaken)?;
         let incoming =
             incoming.map_err(|status| StreamEnd::from_status(status, StreamEnd::Refused))?;
@@ -429,21 +431,5 @@ async fn read_until_end(incoming: &mut Streaming<v1::CollectorMessage>) -> Strea
             Ok(Err(status)) => return StreamEnd::from_status(status, StreamEnd::BrokenOff),
             Ok(Ok(None)) | Err(_) => return StreamEnd::ByCollector,
         }
-    }
-}
-
-/// The outgoing messages, as a stream for tonic.
-struct Messages(mpsc::Receiver<v1::AgentMessage>);
-
-impl Stream for Messages {
-    type Item = v1::AgentMessage;
-
-    fn poll_next(
-        mut self: std::pin::Pin<&mut Self>,
-        context: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<Self::Item>> {
-        self.0
-            .poll_recv(context)
-            .map(|message| message.map(proto::codec::pack))
     }
 }

@@ -94,7 +94,7 @@ pub struct Session {
     silence: Option<Duration>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Heartbeats {
     every: Duration,
     due: Duration,
@@ -119,10 +119,7 @@ impl Session {
             heartbeats: Heartbeats {
                 every: HEARTBEAT,
                 due: now.monotonic,
-                number: 0,
-                sent: VecDeque::new(),
-                round_trip: Duration::ZERO,
-                reported_dropped: v1::Dropped::default(),
+                ..Heartbeats::default()
             },
             answers: VecDeque::new(),
             open_probes: 0,

@@ -15,6 +15,7 @@ use facts::parse::{ip, net_class};
 use facts::report::reading::Reading;
 use facts::text::{Parsed, Unreadable};
 use jiff::Timestamp;
+use nix::libc::{EINVAL, ENODEV, EOPNOTSUPP};
 
 use crate::host::netlink;
 use crate::host::{Host, HostCommand, HostError, RawText};
@@ -237,9 +238,6 @@ impl Sysfs<'_> {
 /// Matches the kernel's errors for an interface that is down, has just been removed, or whose
 /// driver knows no speed.
 fn means_value_unavailable(error: &HostError) -> bool {
-    const EINVAL: i32 = 22;
-    const ENODEV: i32 = 19;
-    const EOPNOTSUPP: i32 = 95;
     let HostError::Read { source, .. } = error else {
         return false;
     };

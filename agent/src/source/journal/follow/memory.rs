@@ -17,15 +17,16 @@ const MAX_PROBLEMS: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const SOURCE: &str = "journal";
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum JournalStatus {
+    #[default]
     NeverHeard,
     Absent,
     Failed(ReadError),
     Known(Timestamp),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct JournalMemory {
     state: JournalStatus,
     /// When the current read last made progress.
@@ -46,22 +47,6 @@ pub(super) struct JournalMemory {
 }
 
 impl JournalMemory {
-    pub(super) fn new() -> Self {
-        Self {
-            state: JournalStatus::NeverHeard,
-            progress_at: None,
-            began: None,
-            last_read_at: None,
-            journal: Journal::default(),
-            events: VecDeque::new(),
-            older: Vec::new(),
-            digest: Digest::default(),
-            problems: VecDeque::new(),
-            warning: None,
-            storage_error: None,
-        }
-    }
-
     /// Fills the list with events that an earlier run of the agent has stored.
     pub(super) fn preload(&mut self, events: Vec<JournalEvent>) {
         for event in events {
@@ -219,7 +204,7 @@ mod tests {
 
     #[test]
     fn unchanged_files_renew_only_a_successful_read() {
-        let (mut shown, now) = (JournalMemory::new(), Instant::now());
+        let (mut shown, now) = (JournalMemory::default(), Instant::now());
         shown.fail("no journal".to_owned());
         assert!(!shown.mark_current_at(now));
         shown.set_known();
@@ -230,7 +215,7 @@ mod tests {
     #[test]
     fn failure_outlasts_the_flood_that_it_causes() {
         use facts::journal::Meaning;
-        let mut shown = JournalMemory::new();
+        let mut shown = JournalMemory::default();
         shown.set_known();
         let mut log = |meaning: Option<Meaning>, times| {
             let event = JournalEvent {
@@ -254,7 +239,7 @@ mod tests {
     #[test]
     fn stalled_read_is_reported_as_failed() {
         for was_known in [false, true] {
-            let mut shown = JournalMemory::new();
+            let mut shown = JournalMemory::default();
             if was_known {
                 shown.set_known();
             }
@@ -278,7 +263,7 @@ mod tests {
     #[test]
     fn flood_ends_no_alarm() {
         use facts::journal::Meaning::{CardHung, CardIsBack, WatchdogIsFed, WatchdogNear};
-        let mut shown = JournalMemory::new();
+        let mut shown = JournalMemory::default();
         shown.set_known();
 
         for (meaning, card, expected) in [

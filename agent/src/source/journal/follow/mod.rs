@@ -104,7 +104,7 @@ impl Follower {
         settings: JournalSettings,
         start: Start,
     ) -> io::Result<(Self, View, Stopper)> {
-        let memory = Arc::new(Mutex::new(JournalMemory::new()));
+        let memory = Arc::new(Mutex::new(JournalMemory::default()));
         if let Start::Spool(spool) = &start {
             let events = newest_events(&mut locked(spool));
             locked(&memory).preload(events);

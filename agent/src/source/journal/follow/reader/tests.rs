@@ -3,7 +3,7 @@
 use super::*;
 
 fn reader(start: Start) -> JournalReader {
-    let shown = Arc::new(Mutex::new(JournalMemory::new()));
+    let shown = Arc::new(Mutex::new(JournalMemory::default()));
     JournalReader::new(JournalSettings::default(), start, shown)
 }
 
