@@ -120,16 +120,6 @@ pub(crate) fn is_denial(error: &str) -> bool {
 pub(super) fn run<S: AsRef<OsStr>>(
     program: &str,
     args: &[S],
-    resource: &Resource,
-    timeouts: &Timeouts,
-) -> Result<Option<ToolOutput>, HostError> {
-    run_with_input(program, args, None, resource, timeouts)
-}
-
-/// Like [`run`], with this standard input.
-pub(super) fn run_with_input<S: AsRef<OsStr>>(
-    program: &str,
-    args: &[S],
     input: Option<File>,
     resource: &Resource,
     timeouts: &Timeouts,
@@ -150,7 +140,7 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
     // The lane's file is empty. As standard input, it stays locked until the command has exited.
     let input = input.or_else(|| open_with_shared_lock(permit.lock_file()?));
     let input = input.map_or_else(Stdio::null, Stdio::from);
-    let mut child = match spawn_with_input(program, args, input) {
+    let mut child = match spawn(program, args, input) {
         Ok(child) => child,
         Err(error) if is_not_found_error(&error) => return Ok(None),
         Err(error) => return Err(run_error(program, error)),
@@ -206,11 +196,7 @@ pub(super) fn run_error(program: &str, source: io::Error) -> HostError {
 
 /// Starts a command in its own process group, so that its children can be killed with it. It runs
 /// in `/`, because the caller's directory may be on a hanging file system.
-pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S]) -> io::Result<Child> {
-    spawn_with_input(path, args, Stdio::null())
-}
-
-fn spawn_with_input<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io::Result<Child> {
+pub(super) fn spawn<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io::Result<Child> {
     Process::new(path)
         .args(args)
         .env_clear()
@@ -344,7 +330,13 @@ mod tests {
             args,
             words: &[],
         };
-        let output = run(command.path, command.args, &Resource::named(path), timeouts)?;
+        let output = run(
+            command.path,
+            command.args,
+            None,
+            &Resource::named(path),
+            timeouts,
+        )?;
         Ok(output.map(|output| output.bytes))
     }
 

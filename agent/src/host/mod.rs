@@ -103,14 +103,6 @@ impl From<&HostError> for ReadError {
     }
 }
 
-/// Ceph's answers and messages, one per line.
-#[derive(Debug)]
-pub(crate) struct CephOutput {
-    pub(crate) text: String,
-    /// All commands succeeded.
-    pub(crate) is_success: bool,
-}
-
 const COROSYNC: &str = "corosync";
 const CEPH: &str = "ceph";
 
@@ -373,7 +365,7 @@ impl Host {
     ///
     /// `ceph` spends most of its CPU time on its own start, for every command. A short script with
     /// the same library answers all of them for a third of that.
-    pub(crate) fn ask_ceph(&self, commands: &[Value]) -> Result<Option<CephOutput>, HostError> {
+    pub(crate) fn ask_ceph(&self, commands: &[Value]) -> Result<Option<ToolOutput>, HostError> {
         const PYTHON: &str = "usr/bin/python3";
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
@@ -385,19 +377,15 @@ impl Host {
         let mut args = Vec::from(["-IS", "-c", include_str!("ceph.py")].map(str::to_owned));
         args.extend(commands.iter().map(Value::to_string));
 
-        let output = self.unless_hanging(CEPH, &ceph, || {
-            command::run(&python, &args, &ceph, timeouts).map_err(|error| match error {
+        self.unless_hanging(CEPH, &ceph, || {
+            command::run(&python, &args, None, &ceph, timeouts).map_err(|error| match error {
                 HostError::Deadline { after, .. } => HostError::Deadline {
                     what: CEPH.to_owned(),
                     after,
                 },
                 other => other,
             })
-        });
-        Ok(output?.map(|output| CephOutput {
-            text: file::into_text(output.bytes),
-            is_success: output.is_success,
-        }))
+        })
     }
 
     /// Runs ssh on a live node. A login that hangs blocks only later logins to the same node.
@@ -405,7 +393,7 @@ impl Host {
         let program = self.root.join("usr/bin/ssh").display().to_string();
         let lane = Resource::named(&format!("ssh to {node}"));
         if let Some(timeouts) = &self.timeouts
-            && let Some(output) = command::run(&program, args, &lane, timeouts)?
+            && let Some(output) = command::run(&program, args, None, &lane, timeouts)?
         {
             return Ok(output);
         }
@@ -419,10 +407,7 @@ impl Host {
         program: &str,
         args: &[&str],
     ) -> Result<Option<ToolOutput>, HostError> {
-        match &self.timeouts {
-            Some(timeouts) => command::run(program, args, &Resource::named(program), timeouts),
-            None => Ok(None),
-        }
+        self.run_tool_on(program, args, None)
     }
 
     /// Like [`Self::run_tool`], with a file as the standard input.
@@ -430,18 +415,12 @@ impl Host {
         &self,
         program: &str,
         args: &[&str],
-        input: File,
+        input: Option<File>,
     ) -> Result<Option<ToolOutput>, HostError> {
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
         };
-        command::run_with_input(
-            program,
-            args,
-            Some(input),
-            &Resource::named(program),
-            timeouts,
-        )
+        command::run(program, args, input, &Resource::named(program), timeouts)
     }
 
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
@@ -451,9 +430,9 @@ impl Host {
         let input =
             file::create_memory_file(text).map_err(|error| command::run_error(PROGRAM, error))?;
         let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
-        let output = self.run_tool_on(PROGRAM, &args, input)?;
+        let output = self.run_tool_on(PROGRAM, &args, Some(input))?;
         let output = output.ok_or_else(missing)?;
-        Ok((!output.is_success).then(|| file::into_text(output.bytes)))
+        Ok((!output.is_success).then(|| output.text()))
     }
 
     /// Returns the addresses of each name, without a cache. An unknown name has none.
@@ -563,7 +542,7 @@ impl Host {
         self.timeouts.is_none()
     }
 
-    /// Runs a command, or returns the result of its earlier run.
+    /// Runs a command, or returns the result of its earlier run. Returns `None` if it is not installed.
     fn run_once(
         &self,
         command: &HostCommand,
@@ -574,34 +553,22 @@ impl Host {
             return cached.clone().map_err(HostError::Relayed);
         }
 
-        let result = self.run(command, timeouts);
-        let cached = match &result {
-            Ok(text) => Ok(text.clone()),
-            Err(error) => Err(error.into()),
-        };
-        self.answers.borrow_mut().insert(name, cached);
-        result
-    }
-
-    /// Runs a command on the live node. Returns `None` if it is not installed.
-    fn run(
-        &self,
-        command: &HostCommand,
-        timeouts: &Timeouts,
-    ) -> Result<Option<Arc<RawText>>, HostError> {
         let resource = command.resource();
         let output = self.unless_hanging(command.path, &resource, || {
-            command::run(command.path, command.args, &resource, timeouts)
-        })?;
-        let Some(output) = output else {
-            return Ok(None);
+            command::run(command.path, command.args, None, &resource, timeouts)
+        });
+        let as_text = |output: ToolOutput| {
+            Arc::new(RawText {
+                source: format!("commands/{name}"),
+                text: output.text(),
+                at: Timestamp::now(),
+            })
         };
+        let result = output.map(|output| output.map(as_text));
 
-        Ok(Some(Arc::new(RawText {
-            source: format!("commands/{}", command.capture_name()),
-            text: output.text(),
-            at: Timestamp::now(),
-        })))
+        let cached = result.as_ref().cloned().map_err(ReadError::from);
+        self.answers.borrow_mut().insert(name, cached);
+        result
     }
 
     /// Returns the full path of a file below the root. In a capture, symbolic links are resolved
@@ -723,7 +690,7 @@ impl Host {
     }
 }
 
-fn lookup_host(name: &str) -> Vec<IpAddr> {
+pub(crate) fn lookup_host(name: &str) -> Vec<IpAddr> {
     let Ok(addresses) = (name, 0).to_socket_addrs() else {
         return Vec::new();
     };
@@ -875,7 +842,7 @@ mod tests {
                 words: &[],
             };
 
-            let late = host.run(&slow, &timeouts);
+            let late = host.run_once(&slow, &timeouts);
             assert!(late.is_err());
             assert!(host.read("etc/pve/.members").is_ok(), "{program}");
         }

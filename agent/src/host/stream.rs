@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::fd::AsFd;
-use std::process::{Child, ChildStderr, ChildStdout};
+use std::process::{Child, ChildStderr, ChildStdout, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl CommandStream {
             return Err(io::Error::other(why));
         }
 
-        let mut child = match spawn(path, args) {
+        let mut child = match spawn(path, args, Stdio::null()) {
             Ok(child) => child,
             Err(error) if is_not_found_error(&error) => return Ok(None),
             Err(error) => return Err(error),
@@ -220,7 +220,7 @@ mod tests {
         let long = Duration::from_secs(60);
         let left_behind = StuckCommand::default();
         let start = || CommandStream::start("/bin/true", &[], long, &left_behind);
-        left_behind.keep(spawn("/bin/sleep", &["600".to_owned()]).unwrap());
+        left_behind.keep(spawn("/bin/sleep", &["600"], Stdio::null()).unwrap());
         let error = start().unwrap_err();
         expect!["its previous run was killed, but still hangs on disk I/O"]
             .assert_eq(&error.to_string());

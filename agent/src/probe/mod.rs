@@ -22,7 +22,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{timeout, timeout_at};
 
 use crate::host::notify;
-use crate::host::{CephOutput, Host, Timeouts};
+use crate::host::{Host, Timeouts, ToolOutput};
 use crate::probe::logins::LoginHandle;
 use crate::probe::network_test::{Snapshot, TesterHandle};
 use crate::process::clock::boottime_ms_at;
@@ -486,12 +486,13 @@ fn ok_to_stop(
 
     let prefix = format!("{what} ok-to-stop");
     let output = run_ceph_command(host, json!({"prefix": prefix, "ids": ids}))?;
+    let is_success = output.is_success;
     // Take the daemon ids from ceph's output, not from the request: an approval covers only the
     // daemons that it names.
-    let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
+    let answer = ceph::ok_to_stop::parse(what, &output.text()).map_err(ReadError::from)?;
 
     // Reject output that says "ok to stop" although `ceph` exited with an error.
-    if answer.ok == Some(true) && !output.is_success {
+    if answer.ok == Some(true) && !is_success {
         return Err(ProbeRefusal::Contradicts);
     }
     Ok(answer)
@@ -505,7 +506,7 @@ fn daemons_known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, 
         _ => "node ls",
     };
     let output = run_ceph_command(host, json!({"prefix": prefix, "format": "json"}))?;
-    let output = ceph::parse(&output.text).map_err(ReadError::from)?;
+    let output = ceph::parse(&output.text()).map_err(ReadError::from)?;
 
     if *what == DaemonKind::Mon {
         let mons = output.monmap.and_then(|map| map.mons).into_iter().flatten();
@@ -521,7 +522,7 @@ fn daemons_known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, 
     Ok(ids)
 }
 
-fn run_ceph_command(host: &Host, command: Value) -> Result<CephOutput, ProbeRefusal> {
+fn run_ceph_command(host: &Host, command: Value) -> Result<ToolOutput, ProbeRefusal> {
     host.ask_ceph(&[command])
         .map_err(|error| ReadError::from(&error))?
         .ok_or(ProbeRefusal::NoCeph)

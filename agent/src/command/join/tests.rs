@@ -35,7 +35,7 @@ fn node_joins_once_and_leaves() {
 
     expect!["pve-01 of lab is enrolled with the collector at ADDRESS. Start the agent with `systemctl enable --now quorate-agent`, or restart it if it runs."].assert_eq(&join_output(&collector, &["--root", root]));
     let stored = NodeEnrolment::load(&state_dir).unwrap().unwrap();
-    assert_eq!(stored.cluster.as_str(), CLUSTER);
+    assert_eq!(stored.about.cluster.as_str(), CLUSTER);
     assert!(!dir.path().join("etc/pve/priv/quorate").exists());
 
     expect!["pve-01 of lab is already enrolled with that collector, at ADDRESS; --replace gets a new certificate."].assert_eq(&join_output(&collector, &["--root", root]));

@@ -56,7 +56,10 @@ fn read_to_end(host: &Host, path: &str) -> Option<Initrd> {
     let mut is_complete = has_init;
     if !magic.is_empty() {
         let (_, program) = COMPRESSORS.iter().find(|(own, _)| magic.starts_with(own))?;
-        is_complete = host.run_tool_on(program, &["-t"], file).ok()??.is_success;
+        is_complete = host
+            .run_tool_on(program, &["-t"], Some(file))
+            .ok()??
+            .is_success;
     }
     Some(if is_complete {
         Initrd::Complete

@@ -217,7 +217,8 @@ fn query_cluster_state(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph
         }
     } else {
         let output = builder.or_record_error("ceph", host.ask_ceph(&queries()))?;
-        let lines = output.text.lines().filter(|line| !line.trim().is_empty());
+        let text = output.text();
+        let lines = text.lines().filter(|line| !line.trim().is_empty());
         let at = Timestamp::now();
         answers.extend(lines.filter_map(|line| builder.accept_parsed_at("ceph", at, parse(line))));
     }

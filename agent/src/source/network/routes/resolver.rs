@@ -5,11 +5,11 @@
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::ToSocketAddrs as _;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::host::lookup_host;
 use crate::process::lock::locked;
 
 const REFRESH_AFTER: Duration = Duration::from_secs(300);
@@ -43,10 +43,7 @@ struct Name {
 
 impl Default for Resolver {
     fn default() -> Self {
-        Self::with(|name| {
-            let found = (name, 0).to_socket_addrs().into_iter().flatten();
-            found.map(|to| to.ip()).take(MAX_ADDRESSES).collect()
-        })
+        Self::with(lookup_host)
     }
 }
 
@@ -145,6 +142,7 @@ impl Name {
             return;
         }
 
+        found.truncate(MAX_ADDRESSES);
         // Keep the order, so that round-robin DNS does not change the fact.
         let place = |address: &IpAddr| known.iter().position(|other| other == address);
         found.sort_by_key(|address| place(address).unwrap_or(usize::MAX));
