@@ -4,12 +4,9 @@
 //! and with it the spool's lock, the socket and the connections to corosync. A child holds none of
 //! these. Requests and answers are lines of JSON on a socket, which is the child's standard input.
 
-use std::io::{self, BufRead as _, BufReader};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::time::Duration;
 
 use facts::report::read_error::ReadError;
@@ -18,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::hang_guard::open_with_shared_lock;
 use super::{HostError, file, pmxcfs};
-use crate::process::helper::{self, send};
+use crate::process::helper::{self, Connection};
 
 /// A test binary has no main function of ours, so it runs the test that calls [`serve`].
 const ARGS: &[&str] = if cfg!(test) {
@@ -104,40 +101,20 @@ pub(crate) fn serve() -> io::Result<()> {
 #[derive(Debug)]
 pub(super) struct Reader {
     child: Child,
-    socket: BufReader<UnixStream>,
+    connection: Connection,
 }
 
 impl Reader {
     pub(super) fn start(deadline: Duration) -> io::Result<Self> {
-        let (ours, theirs) = UnixStream::pair()?;
-        ours.set_read_timeout(Some(deadline))?;
-        ours.set_write_timeout(Some(deadline))?;
-
-        // This path is the running program, also after an upgrade has replaced its file.
-        let child = Command::new("/proc/self/exe")
-            .arg0(PROCESS_NAME)
-            .args(ARGS)
-            .current_dir("/")
-            .stdin(OwnedFd::from(theirs))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()?;
-        Ok(Self {
-            child,
-            socket: BufReader::new(ours),
-        })
+        let (child, socket) = helper::start(PROCESS_NAME, ARGS)?;
+        let connection = Connection::new(PROCESS_NAME, socket, deadline)?;
+        Ok(Self { child, connection })
     }
 
     /// Sends a request to the child, and waits for its answer. Fails with
     /// [`io::ErrorKind::WouldBlock`] at the deadline.
     pub(super) fn ask(&mut self, request: &Request) -> io::Result<Answer> {
-        send(self.socket.get_ref(), request)?;
-
-        let mut line = String::new();
-        if self.socket.read_line(&mut line)? == 0 {
-            return Err(io::Error::other(format!("{PROCESS_NAME} has ended")));
-        }
-        Ok(serde_json::from_str(&line)?)
+        self.connection.ask(request)
     }
 
     pub(super) fn is_alive(&mut self) -> bool {

@@ -6,11 +6,9 @@
 //! with its connection to the agent, and the sockets with it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead as _, BufReader};
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::io;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -24,7 +22,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::filter::{self, Mac, Op};
 use crate::probe::network_test::socket::Statistics;
-use crate::process::helper::{self, send};
+use crate::process::helper;
 
 const SOCKET: &str = "/run/quorate/counter.sock";
 /// Started under this name, the agent's program becomes the counter.
@@ -68,7 +66,7 @@ pub(super) type Round = BTreeMap<String, Counts>;
 
 /// The agent's end of the connection.
 #[derive(Debug)]
-pub(super) struct Connection(BufReader<UnixStream>);
+pub(super) struct Connection(helper::Connection);
 
 impl Connection {
     pub(super) fn open() -> io::Result<Self> {
@@ -77,29 +75,17 @@ impl Connection {
             Err(error) if error.kind() == io::ErrorKind::NotFound => start_child()?,
             socket => socket?,
         };
-        socket.set_read_timeout(Some(TIMEOUT))?;
-        socket.set_write_timeout(Some(TIMEOUT))?;
-        Ok(Self(BufReader::new(socket)))
+        helper::Connection::new(PROCESS_NAME, socket, TIMEOUT).map(Self)
     }
 
     pub(super) fn count(&mut self, request: &Request) -> io::Result<Round> {
-        send(self.0.get_ref(), request)?;
-        let mut line = String::new();
-        if self.0.read_line(&mut line)? == 0 {
-            return Err(io::Error::other(format!("{PROCESS_NAME} has ended")));
-        }
-        serde_json::from_str::<Result<Round, String>>(&line)?.map_err(io::Error::other)
+        let answer: Result<Round, String> = self.0.ask(request)?;
+        answer.map_err(io::Error::other)
     }
 }
 
 fn start_child() -> io::Result<UnixStream> {
-    let (ours, theirs) = UnixStream::pair()?;
-    let mut child = Command::new("/proc/self/exe")
-        .arg0(PROCESS_NAME)
-        .stdin(OwnedFd::from(theirs))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
+    let (mut child, ours) = helper::start(PROCESS_NAME, &[])?;
     thread::Builder::new().spawn(move || child.wait())?;
     Ok(ours)
 }
