@@ -122,7 +122,7 @@ impl EventQueue {
         self.not_before = Duration::ZERO;
 
         for item in items {
-            let (event, last) = to_wire(item);
+            let event = to_wire(item);
             // Accept only the item that directly follows the last one read. This also holds for a
             // range of missing records, which starts where the previous read ended.
             if event.number == self.read + 1 {
@@ -131,7 +131,7 @@ impl EventQueue {
                 {
                     self.missing += missing.count;
                 }
-                self.read = last;
+                self.read = last_number(&event);
                 self.waiting.push_back(event);
             }
         }
@@ -171,30 +171,22 @@ impl EventQueue {
     }
 }
 
-/// Returns the event, and the number of the last record that it covers.
-fn to_wire(item: SpoolItem) -> (v1::Event, u64) {
+fn to_wire(item: SpoolItem) -> v1::Event {
     use v1::event::Event::{ChangeJson, JournalGapJson, JournalJson, Missing, Passed};
-    match item {
-        SpoolItem::Record(record) => {
-            let event = match record.kind {
-                RecordKind::Journal => JournalJson(record.json),
-                RecordKind::Change => ChangeJson(record.json),
-                RecordKind::Gap => JournalGapJson(record.json),
-                RecordKind::Passed => Passed(v1::Absent {}),
-            };
-            let event = v1::Event {
-                number: record.number,
-                event: Some(event),
-            };
-            (event, record.number)
-        }
+    let (number, event) = match item {
+        SpoolItem::Record(record) => match record.kind {
+            RecordKind::Journal => (record.number, JournalJson(record.json)),
+            RecordKind::Change => (record.number, ChangeJson(record.json)),
+            RecordKind::Gap => (record.number, JournalGapJson(record.json)),
+            RecordKind::Passed => (record.number, Passed(v1::Absent {})),
+        },
         SpoolItem::Missing { from, to, count } => {
-            let event = v1::Event {
-                number: from,
-                event: Some(Missing(v1::MissingEvents { last: to, count })),
-            };
-            (event, to)
+            (from, Missing(v1::MissingEvents { last: to, count }))
         }
+    };
+    v1::Event {
+        number,
+        event: Some(event),
     }
 }
 

@@ -33,7 +33,6 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// Minimum time between two reads of the on-disk event queue, because one read can scan a whole
 /// file.
 const BETWEEN_READS: Duration = Duration::from_millis(50);
-const MAX_ANSWERS: usize = 16;
 
 /// The reason why a stream ended.
 #[derive(Debug, thiserror::Error)]
@@ -217,6 +216,9 @@ impl CollectorLink {
             welcomed: None,
             seen: 0,
             handed: 0,
+            reading: None,
+            last_read: since,
+            probes: JoinSet::new(),
         })
     }
 
@@ -226,8 +228,6 @@ impl CollectorLink {
         let mut spool = self.shared.spool_range.clone();
         // Records can have been written since the `Hello`.
         spool.mark_changed();
-        let (answer, mut answers) = mpsc::channel(MAX_ANSWERS);
-        let mut background = BackgroundTasks::new(stream.since, answer);
         let outgoing = stream.outgoing.clone();
 
         loop {
@@ -236,7 +236,12 @@ impl CollectorLink {
             if let Some(silent) = stream.session.silent_for(now) {
                 return StreamEnd::Silent(silent);
             }
-            self.start_spool_read(stream, &mut background, now);
+            if stream.reading.is_none()
+                && let Some(from) = stream.session.wants_events(now)
+            {
+                let not_before = stream.last_read + BETWEEN_READS;
+                stream.reading = Some(self.shared.spawn_spool_read(from, not_before));
+            }
 
             let has_message = stream.session.has_message(now) || stream.has_facts_not_marked_sent();
             tokio::select! {
@@ -254,19 +259,22 @@ impl CollectorLink {
                     Err(_) => return read_until_end(&mut stream.incoming).await,
                 },
                 received = stream.incoming.message() => {
-                    if let Err(ended) = self.handle_message(received, stream, &mut background, address) {
+                    if let Err(ended) = self.handle_message(received, stream, address) {
                         return ended;
                     }
                 }
-                found = spool_read_result(&mut background.reading), if background.reading.is_some() => {
-                    (background.reading, background.last_read) = (None, Instant::now());
+                found = spool_read_result(&mut stream.reading) => {
+                    (stream.reading, stream.last_read) = (None, Instant::now());
                     match found {
                         Some(items) => stream.session.add_items(items),
                         None => stream.session.spool_read_failed(stream.now()),
                     }
                 },
-                Some(answer) = answers.recv() => stream.session.answer(answer),
-                _ = background.tasks.join_next(), if !background.tasks.is_empty() => {},
+                Some(answered) = stream.probes.join_next() => {
+                    if let Ok(answer) = answered {
+                        stream.session.answer(answer);
+                    }
+                }
                 _ = latest_facts.changed() => {},
                 Ok(()) = spool.changed() => stream.session.spool_grew(spool.borrow_and_update().next),
                 _ = self.enrolled.changed() => return StreamEnd::Changed,
@@ -280,28 +288,12 @@ impl CollectorLink {
         self.shared.note_facts_sent(stream.handed);
     }
 
-    /// Starts to read the spool if the session wants events.
-    fn start_spool_read(
-        &self,
-        stream: &mut CollectorStream,
-        background: &mut BackgroundTasks,
-        now: ClockReading,
-    ) {
-        if background.reading.is_none()
-            && let Some(from) = stream.session.wants_events(now)
-        {
-            let not_before = background.last_read + BETWEEN_READS;
-            background.reading = Some(self.shared.spawn_spool_read(from, not_before));
-        }
-    }
-
     /// Passes a message from the collector to the session, and performs the resulting effect. Fails
-    /// if the stream has ended.
+    /// if the stream has ended. Disk writes run on blocking threads.
     fn handle_message(
         &self,
         received: Result<Option<v1::CollectorMessage>, Status>,
         stream: &mut CollectorStream,
-        background: &mut BackgroundTasks,
         address: &str,
     ) -> Result<(), StreamEnd> {
         let received =
@@ -310,22 +302,12 @@ impl CollectorLink {
         match stream.session.take(received, stream.now())? {
             None => {}
             Some(Effect::Probe(probe)) => {
-                let (prober, answer) = (self.shared.prober.clone(), background.answer.clone());
-                background.tasks.spawn(async move {
-                    let found = prober.answer(probe).await;
-                    // Ignore send errors: the stream that requested the probe may have ended.
-                    let _ = answer.send(found).await;
-                });
+                let prober = self.shared.prober.clone();
+                stream
+                    .probes
+                    .spawn(async move { prober.answer(probe).await });
             }
-            Some(effect) => self.perform(stream, effect, address),
-        }
-        Ok(())
-    }
-
-    /// Performs an action that the session requested. Disk writes run on blocking threads.
-    fn perform(&self, stream: &mut CollectorStream, effect: Effect, address: &str) {
-        match effect {
-            Effect::Welcomed(welcome) => {
+            Some(Effect::Welcomed(welcome)) => {
                 stream.welcomed = Some(Instant::now());
                 self.shared.note_welcome(address, stream.session.dropped());
                 if welcome.events_kept_up_to > 0 {
@@ -346,36 +328,16 @@ impl CollectorLink {
                     shared.note_failure(enrolled.store_epoch(epoch).err());
                 });
             }
-            Effect::Kept { up_to } => {
+            Some(Effect::Kept { up_to }) => {
                 self.shared.note_dropped(stream.session.dropped());
                 self.shared.acknowledge(up_to);
             }
-            Effect::Probe(_) => {}
         }
+        Ok(())
     }
 }
 
 type SpoolRead = JoinHandle<Result<Vec<SpoolItem>, SpoolError>>;
-
-/// The stream's background work, which ends with the stream.
-struct BackgroundTasks {
-    reading: Option<SpoolRead>,
-    last_read: Instant,
-    /// Tasks that answer probes.
-    tasks: JoinSet<()>,
-    answer: mpsc::Sender<v1::ProbeAnswer>,
-}
-
-impl BackgroundTasks {
-    fn new(now: Instant, answer: mpsc::Sender<v1::ProbeAnswer>) -> Self {
-        Self {
-            reading: None,
-            last_read: now,
-            tasks: JoinSet::new(),
-            answer,
-        }
-    }
-}
 
 /// An open gRPC stream to the collector, with its protocol state.
 struct CollectorStream {
@@ -390,6 +352,10 @@ struct CollectorStream {
     /// The value of the `LatestFacts` update counter up to which all due readings were passed to
     /// the transport.
     handed: u64,
+    reading: Option<SpoolRead>,
+    last_read: Instant,
+    /// The tasks that answer probes. They end with the stream.
+    probes: JoinSet<v1::ProbeAnswer>,
 }
 
 impl CollectorStream {
