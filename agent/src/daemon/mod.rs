@@ -33,10 +33,11 @@ use tokio::time::{sleep, timeout};
 use crate::config::Config;
 use crate::daemon::last_working::LastWorking;
 use crate::host::{Host, Timeouts};
+use crate::probe::Prober;
 use crate::probe::guest_ports::GuestPortWatcher;
 use crate::probe::logins::LoginTester;
 use crate::probe::network_test::{Tester, TesterOptions};
-use crate::process::exit::{NO_ANSWER, print_error};
+use crate::process::exit::print_result;
 use crate::process::log;
 use crate::process::privilege;
 use crate::process::runtime::runtime;
@@ -77,13 +78,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     malloc_env::reexec();
-    match run_daemon(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            print_error(&format!("{error:#}"));
-            ExitCode::from(NO_ANSWER)
-        }
-    }
+    print_result(run_daemon(args).map(|()| Vec::new()))
 }
 
 /// Runs the agent. Startup errors are reported before any source starts.
@@ -144,15 +139,20 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             guest_ports: GuestPortWatcher::new(&config, &timeouts, &state.latest_facts, &wakes),
             logins,
         })?;
+        let prober = Prober::new(
+            timeouts.clone(),
+            state.latest_facts.clone(),
+            counter_checks,
+            wakes,
+            tester_handle,
+            login_handle,
+        );
         let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
             root: PathBuf::from("/"),
             timeouts: timeouts.clone(),
             latest_facts: state.latest_facts.clone(),
-            counter_checks,
-            wakes,
-            tester: tester_handle,
-            logins: login_handle,
+            prober,
             spool: state.spool.as_ref().ok().map(Arc::clone),
         });
 

@@ -18,6 +18,7 @@ use super::UplinkOptions;
 use super::event_queue::MAX_BATCH_EVENTS;
 use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
+use crate::identity::enrolment_client::software;
 use crate::probe::Prober;
 use crate::process::lock::locked;
 use crate::source::journal::follow::SharedSpool;
@@ -70,39 +71,21 @@ pub(super) struct UplinkContext {
 
 impl UplinkContext {
     pub(super) fn new(options: UplinkOptions) -> Self {
-        let UplinkOptions {
-            state_dir: _,
-            root,
-            timeouts,
-            latest_facts,
-            counter_checks,
-            wakes,
-            tester,
-            logins,
-            spool,
-        } = options;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         let instance = random_bytes();
         Self {
-            spool_range: match &spool {
+            spool_range: match &options.spool {
                 Some(spool) => locked(spool).listen(),
                 None => empty_range(instance),
             },
-            prober: Prober::new(
-                timeouts.clone(),
-                latest_facts.clone(),
-                counter_checks,
-                wakes,
-                tester,
-                logins,
-            ),
-            latest_facts,
-            spool,
+            prober: options.prober,
+            latest_facts: options.latest_facts,
+            spool: options.spool,
             recheck: Arc::default(),
             status: Arc::default(),
             handed: watch::Sender::new(()),
-            root,
-            timeouts,
+            root: options.root,
+            timeouts: options.timeouts,
             boot_id: boot_id.unwrap_or_default().trim().to_owned(),
             instance,
         }
@@ -123,9 +106,7 @@ impl UplinkContext {
                 name: enrolled.cluster_name.clone(),
             }),
             node: enrolled.node.as_str().to_owned(),
-            agent: Some(v1::Software {
-                version: env!("CARGO_PKG_VERSION").to_owned(),
-            }),
+            agent: Some(software()),
             boot_id: self.boot_id.clone(),
             spool_id: spool.id.to_vec(),
             spool_first: spool.first,

@@ -16,13 +16,10 @@ mod tests;
 use std::path::PathBuf;
 
 use crate::host::Timeouts;
-use crate::probe::logins::LoginHandle;
-use crate::probe::network_test::TesterHandle;
+use crate::probe::Prober;
 use crate::process::lock::locked;
 use crate::source::journal::follow::SharedSpool;
 use crate::source::latest_facts::LatestFacts;
-use crate::source::proxmox::pve_version::CounterChecks;
-use crate::source::wakes::Wakes;
 
 pub use crate::process::clock::ClockReading;
 pub use session::{Effect, MAX_PROBES, ProtocolError, Session};
@@ -35,10 +32,7 @@ pub(crate) struct UplinkOptions {
     pub(crate) root: PathBuf,
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
-    pub(crate) counter_checks: CounterChecks,
-    pub(crate) wakes: Wakes,
-    pub(crate) logins: LoginHandle,
-    pub(crate) tester: TesterHandle,
+    pub(crate) prober: Prober,
     /// The on-disk event queue, or `None` if events cannot be stored.
     pub(crate) spool: Option<SharedSpool>,
 }
@@ -61,11 +55,7 @@ impl Uplink {
     pub(crate) fn begin(options: UplinkOptions) -> Self {
         let state_dir = options.state_dir.clone();
         let shared = context::UplinkContext::new(options);
-        let supervisor = supervisor::UplinkSupervisor {
-            state_dir,
-            shared: shared.clone(),
-        };
-        tokio::spawn(supervisor.run());
+        tokio::spawn(supervisor::run(state_dir, shared.clone()));
         tokio::spawn(outage_alert::watch(shared.clone()));
         Self { shared }
     }

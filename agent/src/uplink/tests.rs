@@ -79,10 +79,14 @@ impl UplinkFixture {
             root: self.root.path().to_owned(),
             timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
             latest_facts: self.latest_facts.clone(),
-            counter_checks: CounterChecks::default(),
-            wakes: Wakes::default(),
-            logins: LoginHandle::default(),
-            tester: crate::probe::network_test::TesterHandle::default(),
+            prober: Prober::new(
+                Timeouts::new(Timeouts::FOR_DAEMON),
+                self.latest_facts.clone(),
+                Default::default(),
+                Default::default(),
+                Default::default(),
+                Default::default(),
+            ),
             spool: Some(Arc::clone(&self.spool)),
         })
     }
