@@ -13,10 +13,10 @@ use facts::name::NodeName;
 use facts::network::active_tests::Step;
 use facts::parse::ceph;
 use facts::proxmox::ceph::{DaemonKind, OkToStop};
-use facts::proxmox::notification::Notification;
 use facts::report::read_error::{ReadError, ReadErrorKind};
-use facts::report::{Fact, Facts as _, Family};
+use facts::report::{Facts as _, Family};
 use proto::v1;
+use proto::v1::probe::Question;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::{timeout, timeout_at};
@@ -175,23 +175,46 @@ impl Prober {
 
     /// Validates and runs a probe, and returns its answer as JSON.
     async fn run(&self, probe: v1::Probe) -> Result<String, ProbeRefusal> {
-        let question = ProbeQuestion::parse(probe.question.ok_or(ProbeRefusal::Unknown)?)?;
-        locked(&self.history).admit(question.kind(), Instant::now())?;
-
-        match question {
-            ProbeQuestion::EtcPve => check_etc_pve(&self.counter_checks, &self.latest_facts).await,
-            ProbeQuestion::Guests(logins) => self.check_guests(logins).await,
-            ProbeQuestion::Rehearse(leaving) => Ok(self.rehearse(&leaving).await.to_string()),
-            ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
-            ProbeQuestion::Notify(notification) => send_notification(&notification).await,
-            ProbeQuestion::CephOkToStop { what, ids } => {
+        let admit = |kind| locked(&self.history).admit(kind, Instant::now());
+        match probe.question.ok_or(ProbeRefusal::Unknown)? {
+            Question::EtcPve(_) => {
+                admit(ProbeKind::EtcPve)?;
+                check_etc_pve(&self.counter_checks, &self.latest_facts).await
+            }
+            Question::CheckGuests(check) => {
+                admit(ProbeKind::Guests)?;
+                self.check_guests(check.logins.unwrap_or_default()).await
+            }
+            Question::Rehearse(rehearse) => {
+                admit(ProbeKind::Rehearsal)?;
+                Ok(self.rehearse(&rehearse.leaving).await.to_string())
+            }
+            Question::NetworkTest(test) => {
+                let step = serde_json::from_str(&test.step_json).map_err(refusal_from_error)?;
+                admit(match step {
+                    Step::Echo => ProbeKind::Echo,
+                    _ => ProbeKind::Frames,
+                })?;
+                self.network_test(step).await
+            }
+            Question::Notify(request) => {
+                let notification =
+                    serde_json::from_str(&request.notification_json).map_err(refusal_from_error)?;
+                admit(ProbeKind::Notify)?;
+                let outcome = notify::send(&notification).await;
+                serde_json::to_string(&outcome.map_err(refusal_from_error)?)
+                    .map_err(refusal_from_error)
+            }
+            Question::CephOkToStop(ceph) => {
+                let (what, ids) = parse_ceph(ceph)?;
+                admit(ProbeKind::CephOkToStop(what.clone()))?;
                 let (state, answer) = tokio::join!(self.read_ceph(), self.ask_ceph(what, ids));
                 let answer = answer?;
                 // A yes says nothing about flags such as `noup`, so it needs the state. A no stands alone.
                 if answer.ok == Some(true) {
                     state?;
                 }
-                serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
+                serde_json::to_string(&answer).map_err(refusal_from_error)
             }
         }
     }
@@ -226,8 +249,7 @@ impl Prober {
             drop(guard);
             answer
         });
-        task.await
-            .unwrap_or_else(|error| Err(refusal_from_error(&error)))
+        task.await.map_err(refusal_from_error)?
     }
 
     /// Looks for the guests' disks, tests the logins and reads the next boot. Answers whether the results were published in time.
@@ -307,15 +329,9 @@ impl Prober {
             .wait_for_reading_since(Family::Tests, asked_ms);
         let _ = timeout(REPORT_TIMEOUT, published).await;
 
-        let answer = answer.map_err(|error| refusal_from_error(&error))?;
-        serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
+        let answer = answer.map_err(refusal_from_error)?;
+        serde_json::to_string(&answer).map_err(refusal_from_error)
     }
-}
-
-async fn send_notification(notification: &Notification) -> Result<String, ProbeRefusal> {
-    let outcome = notify::send(notification).await;
-    let outcome = outcome.map_err(|error| refusal_from_error(&error))?;
-    serde_json::to_string(&outcome).map_err(|error| refusal_from_error(&error))
 }
 
 /// Checks that `/etc/pve` answers, and waits until recent changes there are published.
@@ -368,69 +384,23 @@ impl ProbeHistory {
     }
 }
 
-/// A probe whose arguments have been validated.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum ProbeQuestion {
-    Guests(v1::TestLogins),
-    Rehearse(Vec<String>),
-    EtcPve,
-    CephOkToStop { what: DaemonKind, ids: Vec<String> },
-    NetworkTest(Step),
-    Notify(Notification),
-}
+/// Returns the daemons that a question names, if they are valid.
+fn parse_ceph(ceph: v1::CephOkToStop) -> Result<(DaemonKind, Vec<String>), ProbeRefusal> {
+    let what = match ceph.kind() {
+        v1::ceph_ok_to_stop::Kind::Mon => DaemonKind::Mon,
+        v1::ceph_ok_to_stop::Kind::Osd => DaemonKind::Osd,
+        v1::ceph_ok_to_stop::Kind::Mds => DaemonKind::Mds,
+        v1::ceph_ok_to_stop::Kind::Unspecified => return Err(ProbeRefusal::Unknown),
+    };
 
-impl ProbeQuestion {
-    fn parse(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
-        match question {
-            v1::probe::Question::EtcPve(_) => Ok(Self::EtcPve),
-            v1::probe::Question::CheckGuests(check) => {
-                Ok(Self::Guests(check.logins.unwrap_or_default()))
-            }
-            v1::probe::Question::Rehearse(rehearse) => Ok(Self::Rehearse(rehearse.leaving)),
-            v1::probe::Question::NetworkTest(test) => {
-                let step = serde_json::from_str(&test.step_json);
-                step.map(Self::NetworkTest)
-                    .map_err(|error| refusal_from_error(&error))
-            }
-            v1::probe::Question::Notify(request) => {
-                let notification = serde_json::from_str(&request.notification_json);
-                notification
-                    .map(Self::Notify)
-                    .map_err(|error| refusal_from_error(&error))
-            }
-            v1::probe::Question::CephOkToStop(ceph) => Self::parse_ceph(ceph),
-        }
+    let ids = ceph.ids;
+    if ids.is_empty() || ids.len() > MAX_IDS {
+        return Err(ProbeRefusal::HowMany);
     }
-
-    fn parse_ceph(ceph: v1::CephOkToStop) -> Result<Self, ProbeRefusal> {
-        let what = match ceph.kind() {
-            v1::ceph_ok_to_stop::Kind::Mon => DaemonKind::Mon,
-            v1::ceph_ok_to_stop::Kind::Osd => DaemonKind::Osd,
-            v1::ceph_ok_to_stop::Kind::Mds => DaemonKind::Mds,
-            v1::ceph_ok_to_stop::Kind::Unspecified => return Err(ProbeRefusal::Unknown),
-        };
-
-        let ids = ceph.ids;
-        if ids.is_empty() || ids.len() > MAX_IDS {
-            return Err(ProbeRefusal::HowMany);
-        }
-        if let Some(id) = ids.iter().find(|id| !is_daemon_id(&what, id)) {
-            return Err(ProbeRefusal::Id { id: id.clone() });
-        }
-        Ok(Self::CephOkToStop { what, ids })
+    if let Some(id) = ids.iter().find(|id| !is_daemon_id(&what, id)) {
+        return Err(ProbeRefusal::Id { id: id.clone() });
     }
-
-    fn kind(&self) -> ProbeKind {
-        match self {
-            Self::EtcPve => ProbeKind::EtcPve,
-            Self::Guests(_) => ProbeKind::Guests,
-            Self::Rehearse(_) => ProbeKind::Rehearsal,
-            Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
-            Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
-            Self::NetworkTest(_) => ProbeKind::Frames,
-            Self::Notify(_) => ProbeKind::Notify,
-        }
-    }
+    Ok((what, ids))
 }
 
 fn is_daemon_id(kind: &DaemonKind, id: &str) -> bool {
@@ -452,12 +422,8 @@ fn is_daemon_name(id: &str) -> bool {
 
 /// Returns whether the last reading of Ceph's state lists all of these daemons.
 fn are_daemons_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[String]) -> bool {
-    let read = latest_facts.newest(Family::Ceph);
-    let Some(Fact::Ceph(reading)) = read.as_ref().map(|read| &*read.fact) else {
-        return false;
-    };
-
-    let daemons = reading.known().and_then(|ceph| ceph.daemons.as_deref());
+    let newest = Snapshot::of(latest_facts, &[Family::Ceph]);
+    let daemons = newest.ceph().and_then(|ceph| ceph.daemons.as_deref());
     let daemons = daemons.unwrap_or_default();
     ids.iter().all(|id| {
         daemons
@@ -528,8 +494,8 @@ fn run_ceph_command(host: &Host, command: Value) -> Result<ToolOutput, ProbeRefu
         .ok_or(ProbeRefusal::NoCeph)
 }
 
-fn refusal_from_error(error: &dyn std::error::Error) -> ProbeRefusal {
-    ReadError::caused_by(ReadErrorKind::Other, error).into()
+fn refusal_from_error(error: impl std::error::Error) -> ProbeRefusal {
+    ReadError::caused_by(ReadErrorKind::Other, &error).into()
 }
 
 #[cfg(test)]

@@ -3,19 +3,20 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::pin::pin;
 
 use expect_test::expect;
+use facts::report::Fact;
 use proto::fact::ReadFact;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::process::clock::boottime_ms;
 
-fn ceph(kind: v1::ceph_ok_to_stop::Kind, ids: &[&str]) -> Result<ProbeQuestion, ProbeRefusal> {
+fn ceph(
+    kind: v1::ceph_ok_to_stop::Kind,
+    ids: &[&str],
+) -> Result<(DaemonKind, Vec<String>), ProbeRefusal> {
     let ids = ids.iter().map(|id| (*id).to_owned()).collect();
     let kind = kind.into();
-    ProbeQuestion::parse(v1::probe::Question::CephOkToStop(v1::CephOkToStop {
-        kind,
-        ids,
-    }))
+    parse_ceph(v1::CephOkToStop { kind, ids })
 }
 
 #[test]
