@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Instant;
 
-use facts::report::{Fact, Family};
+use facts::report::Fact;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, sleep_until};
 
@@ -20,12 +20,10 @@ pub(super) fn start(
     timeouts: Timeouts,
     wakes: &Wakes,
     events: mpsc::Sender<HubEvent>,
-    disabled: Vec<Family>,
 ) -> io::Result<()> {
     let sender = events.clone();
     let thread_wakes = wakes.clone();
     let mut last_membership = None;
-    let switched_off = disabled.clone();
     let mut subscriber = wakes.listen(&[Wake::Corosync]);
 
     let supervisor = library::run(timeouts, move |fact, noticed| {
@@ -34,9 +32,6 @@ pub(super) fn start(
         {
             thread_wakes.wake(Wake::Membership);
             last_membership = Some(now);
-        }
-        if disabled.contains(&fact.family()) {
-            return;
         }
         // This blocks while the main loop is behind, and fails only when the agent stops.
         let _ = sender.blocking_send(fact_event(fact, noticed));
@@ -56,11 +51,8 @@ pub(super) fn start(
                 }
             }
 
-            let overdue = supervisor
-                .failures_if_overdue(Instant::now())
-                .into_iter()
-                .flatten();
-            for fact in overdue.filter(|fact| !switched_off.contains(&fact.family())) {
+            let overdue = supervisor.failures_if_overdue(Instant::now());
+            for fact in overdue.into_iter().flatten() {
                 if events.send(fact_now(fact)).await.is_err() {
                     return;
                 }

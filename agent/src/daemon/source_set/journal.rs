@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
 use facts::report::Fact;
+use facts::report::reading::Reading;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
 
-use super::{fact_event, has_been_read};
+use super::fact_event;
 use crate::daemon::hub::HubEvent;
 use crate::source::Wake;
 use crate::source::journal::follow::{Follower, JournalSettings, Start, View};
@@ -65,7 +66,7 @@ async fn publish_event_list(
     let mut until_read = FIRST_READ_POLL_INTERVAL;
     loop {
         let reading = view.reading();
-        if !has_been_read(&reading) {
+        if matches!(reading, Reading::NeverHeard) {
             sleep(until_read).await;
             until_read = next_poll_interval(until_read);
             continue;

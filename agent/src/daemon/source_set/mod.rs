@@ -10,7 +10,6 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use facts::report::read_error::ReadError;
-use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
@@ -52,7 +51,6 @@ pub(super) const LOST_ANNOUNCEMENTS: &str =
     "announcements of the kernel lost, and asked for instead";
 
 /// The settings of a [`SourceSet`].
-#[derive(Debug)]
 pub(crate) struct SourceSetOptions {
     pub(crate) timeouts: Timeouts,
     /// The kinds of data that the configuration says not to read.
@@ -72,25 +70,17 @@ pub(crate) struct SourceSetOptions {
 #[derive(Debug)]
 pub(crate) struct SourceSet {
     events: mpsc::Receiver<HubEvent>,
+    disabled: Vec<Family>,
+    /// Those of `disabled` that have not been reported as such yet.
+    unannounced: Vec<Family>,
 }
 
 impl SourceSet {
     /// Starts all data sources. Must be called within a tokio runtime.
     pub(crate) fn open(options: SourceSetOptions) -> io::Result<Self> {
-        let SourceSetOptions {
-            timeouts,
-            disabled,
-            journal,
-            start,
-            limits,
-            counter_checks,
-            wakes,
-            tester,
-            guest_ports,
-            logins,
-        } = options;
+        let (timeouts, wakes, limits) = (options.timeouts, options.wakes, options.limits);
         let (sender, events) = mpsc::channel(MAX_WAITING);
-        let is_wanted = |family: &Family| !disabled.contains(family);
+        let is_wanted = |family: &Family| !options.disabled.contains(family);
 
         // Start the listeners first, so that no change during the first readings is missed.
         tokio::spawn(wake_on_network_changes(wakes.clone(), limits.clone()));
@@ -107,44 +97,64 @@ impl SourceSet {
         tokio::spawn(pmxcfs::poll_counters(
             timeouts.clone(),
             wakes.clone(),
-            counter_checks,
+            options.counter_checks,
         ));
 
         // A single thread delivers both the corosync state and its raw key-value map.
         #[cfg(feature = "libcorosync")]
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
-            corosync::start(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
+            corosync::start(timeouts.clone(), &wakes, sender.clone())?;
         }
         if is_wanted(&Family::Journal) {
-            journal::follow(journal, start, wakes.clone(), sender.clone())?;
+            journal::follow(
+                options.journal,
+                options.start,
+                wakes.clone(),
+                sender.clone(),
+            )?;
         }
 
         if is_wanted(&Family::Tests) {
             let sender = sender.clone();
             // Sending fails only while the agent stops.
-            tester.start(move |fact| drop(sender.blocking_send(fact_now(fact))))?;
+            let publish = move |fact| drop(sender.blocking_send(fact_now(fact)));
+            options.tester.start(publish)?;
         }
         if is_wanted(&Family::GuestPorts) {
-            let watching = report_guest_ports(guest_ports, disabled.clone(), sender.clone());
-            tokio::spawn(watching);
+            tokio::spawn(report_guest_ports(options.guest_ports, sender.clone()));
         }
         if is_wanted(&Family::Logins) {
-            tokio::spawn(report_logins(logins, sender.clone()));
+            tokio::spawn(report_logins(options.logins, sender.clone()));
         }
 
-        let sampler = Sampler::new(timeouts, wakes, sender.clone());
+        let sampler = Sampler::new(timeouts, wakes, sender);
         for source in SOURCES {
             if is_wanted(&source.family) && !PUSHED_FAMILIES.contains(&source.family) {
                 sampler.begin(source);
             }
         }
-        tokio::spawn(report_disabled(disabled, sender));
-        Ok(Self { events })
+        Ok(Self {
+            events,
+            unannounced: options.disabled.clone(),
+            disabled: options.disabled,
+        })
     }
 
     /// Waits for the next event from any source. The sources keep running until the runtime stops.
     pub(crate) async fn next(&mut self) -> Option<HubEvent> {
-        self.events.recv().await
+        // A disabled source fails, so that its data counts as unknown rather than as nonexistent.
+        if let Some(family) = self.unannounced.pop() {
+            let why = "it is switched off in the agent's configuration (sources.disabled)";
+            return Some(fact_now(family.failed(ReadError::other(why))));
+        }
+
+        loop {
+            // Some threads deliver two families, of which one can be disabled.
+            let event = self.events.recv().await?;
+            if !self.disabled.contains(&event.fact.family()) {
+                return Some(event);
+            }
+        }
     }
 }
 
@@ -161,27 +171,10 @@ async fn wake_ceph_after_membership(wakes: Wakes) {
     }
 }
 
-/// Sends a failed reading for each disabled source, so that its data counts as unknown rather than
-/// as nonexistent.
-async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) {
-    for family in disabled {
-        let error =
-            ReadError::other("it is switched off in the agent's configuration (sources.disabled)");
-        let event = fact_now(family.failed(error));
-        if events.send(event).await.is_err() {
-            return;
-        }
-    }
-}
-
-async fn report_guest_ports(
-    mut watcher: GuestPortWatcher,
-    disabled: Vec<Family>,
-    events: mpsc::Sender<HubEvent>,
-) {
+async fn report_guest_ports(mut watcher: GuestPortWatcher, events: mpsc::Sender<HubEvent>) {
     loop {
         for fact in watcher.next().await {
-            if !disabled.contains(&fact.family()) && events.send(fact_now(fact)).await.is_err() {
+            if events.send(fact_now(fact)).await.is_err() {
                 return;
             }
         }
@@ -232,10 +225,6 @@ fn fact_event(fact: Fact, began: Instant) -> HubEvent {
         began_boottime_ms: boottime_ms_at(began),
         at: Timestamp::now(),
     }
-}
-
-fn has_been_read<T>(reading: &Reading<T>) -> bool {
-    !matches!(reading, Reading::NeverHeard)
 }
 
 #[cfg(test)]

@@ -76,12 +76,6 @@ pub(crate) struct LoginTester {
     reported: Option<(Logins, u64)>,
 }
 
-impl std::fmt::Debug for LoginTester {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.peers.fmt(f)
-    }
-}
-
 impl LoginTester {
     pub(crate) fn new(
         timeouts: &Timeouts,
