@@ -63,13 +63,6 @@ impl Sampler {
     }
 }
 
-/// The CPU time that one read used, and the delay until the next read.
-struct SampleTiming {
-    /// The time until the next scheduled read.
-    pause: Duration,
-    cost: Duration,
-}
-
 /// The polling loop of one source.
 struct SourceLoop {
     source: &'static Source,
@@ -88,10 +81,7 @@ fn rest_after(cost: Duration) -> Duration {
 
 impl SourceLoop {
     async fn run(mut self) {
-        loop {
-            let Some(SampleTiming { pause, cost }) = self.sample().await else {
-                return;
-            };
+        while let Some((pause, cost)) = self.sample().await {
             let rest = match self.source.family {
                 // A verdict waits for these readings, and its questions have their own rate limit.
                 Family::Ceph | Family::Rehearsal => Duration::ZERO,
@@ -101,9 +91,9 @@ impl SourceLoop {
         }
     }
 
-    /// Reads the source once and sends the result to the main loop. Returns `None` if that loop has
-    /// ended.
-    async fn sample(&mut self) -> Option<SampleTiming> {
+    /// Reads the source once and sends the result to the main loop. Returns the time until the next
+    /// read and the CPU time of this one, or `None` if that loop has ended.
+    async fn sample(&mut self) -> Option<(Duration, Duration)> {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
         let mut read = task::spawn_blocking(move || {
@@ -112,29 +102,25 @@ impl SourceLoop {
             (fact, cost::cpu_time_spent().saturating_sub(before))
         });
 
-        let (fact, cost) = match timeout(source.deadline, &mut read).await {
+        let answer = timeout(source.deadline, &mut read).await;
+        let is_late = answer.is_err();
+        let (fact, cost) = match answer {
             Ok(Ok(answer)) => answer,
             // The blocking task itself panicked or was cancelled.
             Ok(Err(error)) => (
                 source.family.failed(ReadError::other(error.to_string())),
                 Duration::ZERO,
             ),
-            Err(_) => {
-                let failed = self.timed_out_fact();
-                let pause = self.pause_after(&failed, Duration::ZERO);
-                self.send_to_hub(failed, began).await?;
-                // Wait for the timed-out read to return, and discard its stale result.
-                let _ = read.await;
-                return Some(SampleTiming {
-                    pause,
-                    cost: Duration::ZERO,
-                });
-            }
+            Err(_) => (self.timed_out_fact(), Duration::ZERO),
         };
 
         let pause = self.pause_after(&fact, cost);
         self.send_to_hub(fact, began).await?;
-        Some(SampleTiming { pause, cost })
+        if is_late {
+            // Wait for the timed-out read to return, and discard its stale result.
+            let _ = read.await;
+        }
+        Some((pause, cost))
     }
 
     fn timed_out_fact(&self) -> Fact {
