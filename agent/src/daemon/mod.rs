@@ -42,7 +42,7 @@ use crate::process::log;
 use crate::process::privilege;
 use crate::process::runtime::runtime;
 use crate::source;
-use crate::source::journal::follow::{SharedSpool, Start};
+use crate::source::journal::follow::SharedSpool;
 use crate::source::latest_facts::LatestFacts;
 use crate::source::proxmox::pve_version::CounterChecks;
 use crate::source::system::power::is_shutting_down;
@@ -128,10 +128,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             timeouts: timeouts.clone(),
             disabled: config.disabled_sources(),
             journal: config.journal_settings(),
-            start: match &state.spool {
-                Ok(spool) => Start::Spool(Arc::clone(spool)),
-                Err(_) => Start::Boot,
-            },
+            spool: state.spool.as_ref().ok().map(Arc::clone),
             limits: state.limits.clone(),
             counter_checks: counter_checks.clone(),
             wakes: wakes.clone(),

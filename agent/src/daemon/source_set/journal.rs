@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::fact_event;
 use crate::daemon::hub::HubEvent;
 use crate::source::Wake;
-use crate::source::journal::follow::{Follower, JournalSettings, Start, View};
+use crate::source::journal::follow::{Follower, JournalSettings, SharedSpool, View};
 use crate::source::wakes::Wakes;
 
 /// First interval for checking whether the first read has finished. It doubles each time.
@@ -29,11 +29,11 @@ const EVERY: Duration = Duration::from_secs(30);
 
 pub(super) fn follow(
     settings: JournalSettings,
-    start: Start,
+    spool: Option<SharedSpool>,
     wakes: Wakes,
     events: mpsc::Sender<HubEvent>,
 ) -> io::Result<()> {
-    let (follower, view, stopper) = Follower::new(settings, start)?;
+    let (follower, view, stopper) = Follower::new(settings, spool)?;
     let thread_wakes = wakes.clone();
     let alarm = Arc::new(Notify::new());
     let thread_alarm = Arc::clone(&alarm);

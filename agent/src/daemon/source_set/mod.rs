@@ -25,7 +25,7 @@ use crate::probe::guest_ports::{GuestPortWatcher, note_changed};
 use crate::probe::logins::LoginTester;
 use crate::probe::network_test::Tester;
 use crate::process::clock::boottime_ms_at;
-use crate::source::journal::follow::{JournalSettings, Start};
+use crate::source::journal::follow::{JournalSettings, SharedSpool};
 use crate::source::proxmox::pve_version::CounterChecks;
 use crate::source::wakes::Wakes;
 use crate::source::{self, SOURCES, Wake};
@@ -56,8 +56,7 @@ pub(crate) struct SourceSetOptions {
     /// The kinds of data that the configuration says not to read.
     pub(crate) disabled: Vec<Family>,
     pub(crate) journal: JournalSettings,
-    /// Where to start reading the journal, and whether to store its events.
-    pub(crate) start: Start,
+    pub(crate) spool: Option<SharedSpool>,
     pub(crate) limits: Limits,
     pub(crate) counter_checks: CounterChecks,
     pub(crate) wakes: Wakes,
@@ -108,7 +107,7 @@ impl SourceSet {
         if is_wanted(&Family::Journal) {
             journal::follow(
                 options.journal,
-                options.start,
+                options.spool,
                 wakes.clone(),
                 sender.clone(),
             )?;

@@ -58,16 +58,6 @@ const STACK_BYTES: usize = 512 << 10;
 /// only on a blocking thread.
 pub(crate) type SharedSpool = Arc<Mutex<Spool>>;
 
-/// Where to start reading the journal, and whether to store its events on disk.
-#[derive(Debug, Clone)]
-pub(crate) enum Start {
-    /// Resume after the last entry stored in this on-disk queue, and store all new events in it. If
-    /// it is empty, start at this boot's newest entries.
-    Spool(SharedSpool),
-    /// Start at this boot's newest entries, and keep events in memory only.
-    Boot,
-}
-
 /// A shared handle to the recent journal events and the status of the journal reader.
 #[derive(Debug, Clone)]
 pub(crate) struct View(Arc<Mutex<JournalMemory>>);
@@ -100,19 +90,21 @@ pub(crate) struct Follower {
 }
 
 impl Follower {
+    /// Resumes after the last entry in `spool`, and stores all new events in it. If it is empty or
+    /// missing, starts at this boot's newest entries.
     pub(crate) fn new(
         settings: JournalSettings,
-        start: Start,
+        spool: Option<SharedSpool>,
     ) -> io::Result<(Self, View, Stopper)> {
         let memory = Arc::new(Mutex::new(JournalMemory::default()));
-        if let Start::Spool(spool) = &start {
+        if let Some(spool) = &spool {
             let events = newest_events(&mut locked(spool));
             locked(&memory).preload(events);
         }
 
         let (stop, pipe) = io::pipe()?;
         let follower = Self {
-            reader: JournalReader::new(settings, start, Arc::clone(&memory)),
+            reader: JournalReader::new(settings, spool, Arc::clone(&memory)),
             changes: DirWatcher::new()?,
             stop,
         };

@@ -23,7 +23,7 @@ use nix::time::{ClockId, clock_gettime};
 use super::cursor::Cursor;
 use super::memory::JournalMemory;
 use super::storm::{Skip, Storm};
-use super::{JournalSettings, SharedSpool, Start, history, pace, parse_entry};
+use super::{JournalSettings, SharedSpool, history, pace, parse_entry};
 use crate::host::dir_watcher::file_names_and_inodes;
 use crate::host::stream::{CommandStream, StuckCommand, read_line_limited};
 use crate::process::lock::locked;
@@ -101,7 +101,7 @@ enum LineOutcome {
 }
 
 /// Reads the journal and tracks the position reached.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct JournalReader {
     settings: JournalSettings,
     spool: Option<SharedSpool>,
@@ -143,13 +143,9 @@ struct JournalRun<'a> {
 impl JournalReader {
     pub(super) fn new(
         settings: JournalSettings,
-        start: Start,
+        spool: Option<SharedSpool>,
         memory: Arc<Mutex<JournalMemory>>,
     ) -> Self {
-        let spool = match start {
-            Start::Spool(spool) => Some(spool),
-            Start::Boot => None,
-        };
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         let storm = Storm::new(settings.boot_minutes);
         let mut reader = Self {
@@ -157,17 +153,8 @@ impl JournalReader {
             spool,
             memory,
             boot_id: boot_id.unwrap_or_default().trim().to_owned(),
-            seen: None,
-            failures: 0,
-            retry_at: None,
-            batch: Vec::new(),
-            batch_bytes: 0,
-            passed: 0,
-            unreadable: 0,
-            too_long: 0,
-            left_behind: StuckCommand::default(),
             storm,
-            skipped_to: None,
+            ..Self::default()
         };
         reader.seen = reader.stored_cursor();
         reader

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn reader(start: Start) -> JournalReader {
+fn reader(start: Option<SharedSpool>) -> JournalReader {
     let shown = Arc::new(Mutex::new(JournalMemory::default()));
     JournalReader::new(JournalSettings::default(), start, shown)
 }
@@ -29,7 +29,7 @@ fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent)) -> Journ
 
 #[test]
 fn entry_newer_than_the_run_is_left_for_the_next() {
-    let mut reader = reader(Start::Boot);
+    let mut reader = reader(None);
     let line = entry(&reader, 7, 1_000_500);
     let mut reported = 0;
     let mut on_event = |_: &JournalEvent| reported += 1;
@@ -43,7 +43,7 @@ fn entry_newer_than_the_run_is_left_for_the_next() {
 
 #[test]
 fn unreadable_lines_are_recorded_as_a_gap_before_the_next_entry() {
-    let mut reader = reader(Start::Boot);
+    let mut reader = reader(None);
     let lines = [
         entry(&reader, 1, 500),
         "{".to_owned(),

@@ -17,7 +17,7 @@ fn storm_is_sampled_and_hides_no_daemon() {
     let dir = tempfile::tempdir().unwrap();
     let store = spool(dir.path());
     journald.log_lines("corosync", &lines(1, 1));
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     following.messages(1);
     following.stop();
 
@@ -29,7 +29,7 @@ fn storm_is_sampled_and_hides_no_daemon() {
     }
     wait_until(|| journald.holds("kernel", &format!("{OOPS}{}", STORM_LINES - 1)));
 
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     following.until(is_known);
     kernel.log_error("after the storm");
     journald.log_lines("corosync", &lines(4, 4));
@@ -63,7 +63,7 @@ fn storm_of_information_is_skipped_and_hides_no_error() {
     let dir = tempfile::tempdir().unwrap();
     let store = spool(dir.path());
     journald.log_lines("corosync", &lines(1, 1));
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     following.messages(1);
     following.stop();
 
@@ -81,7 +81,7 @@ fn storm_of_information_is_skipped_and_hides_no_error() {
         boot_minutes: 0,
         ..journald.settings()
     };
-    let following = follow(settings, Start::Spool(Arc::clone(&store)));
+    let following = follow(settings, Some(Arc::clone(&store)));
     assert_eq!(
         following.messages(3),
         ["error 15000", "error 30000", "line 2"]
@@ -105,7 +105,7 @@ fn past_fills_the_record_without_events() {
     // Resume after these lines, from a spool that has none of their events.
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [first, resumed] = dirs.each_ref().map(|dir| spool(dir.path()));
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&first)));
+    let following = follow(journald.settings(), Some(Arc::clone(&first)));
     following.until(is_known);
     following.stop();
     let position = NewRecord {
@@ -115,7 +115,7 @@ fn past_fills_the_record_without_events() {
     };
     locked(&resumed).append(&[position]).unwrap();
 
-    let following = follow(journald.settings(), Start::Spool(resumed));
+    let following = follow(journald.settings(), Some(resumed));
     let reading = following.until(is_known);
     assert!(following.events.try_recv().is_err());
     following.stop();

@@ -96,7 +96,7 @@ impl Drop for Node {
 }
 
 fn read(journald: &Journald) -> Journal {
-    let following = follow(journald.settings(), Start::Boot);
+    let following = follow(journald.settings(), None);
     let reading = following.until(is_known);
     following.stop();
     reading.known().unwrap().clone()

@@ -28,7 +28,7 @@ fn child_follows_journal() {
         namespace: Some(namespace),
         ..JournalSettings::default()
     };
-    let (follower, _view, stopper) = Follower::new(settings, Start::Spool(store)).unwrap();
+    let (follower, _view, stopper) = Follower::new(settings, Some(store)).unwrap();
     let thread = follower.spawn(|_| {}).unwrap();
     wait_for_end_of_input();
     drop(stopper);

@@ -55,7 +55,7 @@ struct Following {
     thread: JoinHandle<()>,
 }
 
-fn follow(settings: JournalSettings, start: Start) -> Following {
+fn follow(settings: JournalSettings, start: Option<SharedSpool>) -> Following {
     let (follower, view, stopper) = Follower::new(settings, start).unwrap();
     let (sender, events) = channel();
     let thread = follower.spawn(move |event| {
@@ -124,7 +124,7 @@ fn resumes_without_loss_or_duplicates_after_restart_and_rotation() {
     let dir = tempfile::tempdir().unwrap();
     journald.log_lines("corosync", &lines(1, 20));
     let store = spool(dir.path());
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     assert_eq!(following.messages(20), lines(1, 20));
     journald.log_lines("corosync", &lines(21, 25));
     assert_eq!(following.messages(5), lines(21, 25));
@@ -135,7 +135,7 @@ fn resumes_without_loss_or_duplicates_after_restart_and_rotation() {
     journald.log_lines("corosync", &lines(26, 30));
     journald.rotate();
     let store = spool(dir.path());
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     assert_eq!(following.messages(5), lines(26, 30));
     let reading = following.until(is_known);
     let Reading::Known {
@@ -164,7 +164,7 @@ fn ignores_other_programs_and_classifies_known_lines() {
     journald.log_lines("corosync", std::slice::from_ref(&down));
     journald.log_lines("sshd", &lines(1, 10));
     let store = spool(dir.path());
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     let event = following.events.recv_timeout(LONG).unwrap();
     assert_eq!(event.meaning, Some(Meaning::PeerUnreachable));
     let reading = following.until(is_known);
@@ -201,7 +201,7 @@ fn vacuumed_journal_is_reported_as_a_gap() {
     let dir = tempfile::tempdir().unwrap();
     journald.log_lines("corosync", &lines(1, 5));
     let store = spool(dir.path());
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     following.messages(5);
     following.until(is_known);
     following.stop();
@@ -216,7 +216,7 @@ fn vacuumed_journal_is_reported_as_a_gap() {
     journald.log_lines("corosync", &lines(9, 12));
 
     let store = spool(dir.path());
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    let following = follow(journald.settings(), Some(Arc::clone(&store)));
     assert_eq!(following.messages(4), lines(9, 12));
     let Reading::Known { problems, .. } = following.until(is_known) else {
         panic!("not known")
@@ -247,7 +247,7 @@ fn missed_entries_are_stored_once_the_disk_has_space_again() {
                 |flags, size| mount(Some("none"), dir.path(), Some("tmpfs"), flags, Some(size));
             resize(MsFlags::empty(), "size=64k").unwrap();
             let store = spool(dir.path());
-            let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+            let following = follow(journald.settings(), Some(Arc::clone(&store)));
             following.until(is_known);
             journald.log_lines("corosync", &lines(1, 600));
             assert_eq!(following.messages(600), lines(1, 600));
@@ -276,7 +276,7 @@ fn missing_configured_journal_is_reported_as_a_failure() {
         directory: Some("/no/such/journal".into()),
         ..JournalSettings::default()
     };
-    let following = follow(settings, Start::Boot);
+    let following = follow(settings, None);
     let reading = following.until(|reading| *reading != Reading::NeverHeard);
     assert!(
         matches!(&reading, Reading::Failed(error) if error.detail.contains("No such file")),
