@@ -101,12 +101,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
     }
 
     source::boot::open_baseline(&Host::live(&timeouts), &config.state_dir, true);
-    let state = AgentState {
-        spool: open_spool(&config)?,
-        limits: Limits::default(),
-        latest_facts: LatestFacts::default(),
-        last_working: LastWorking::open(&config.state_dir, &timeouts),
-    };
+    let state = AgentState::open(&config, &timeouts)?;
     let (tester, tester_handle) = Tester::new(TesterOptions {
         state_dir: config.state_dir.clone(),
         timeouts: timeouts.clone(),
@@ -226,6 +221,15 @@ struct AgentState {
 }
 
 impl AgentState {
+    fn open(config: &Config, timeouts: &Timeouts) -> anyhow::Result<Self> {
+        Ok(Self {
+            spool: open_spool(config)?,
+            limits: Limits::default(),
+            latest_facts: LatestFacts::default(),
+            last_working: LastWorking::open(&config.state_dir, timeouts),
+        })
+    }
+
     /// Sends the power state once more, and flushes the events. If the node is shutting down, this
     /// is the last chance to say so.
     async fn report_stop(
@@ -326,7 +330,7 @@ impl SocketAnswerer {
             SocketQuestion::PvecmStatus => {
                 let timeouts = self.timeouts.clone();
                 spawn_blocking(move || {
-                    let output = source::pvecm_status(&Host::live(&timeouts));
+                    let output = source::corosync::pvecm_status(&Host::live(&timeouts));
                     let _ = answer.send(json_of(&output));
                 });
             }

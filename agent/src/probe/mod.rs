@@ -440,7 +440,7 @@ fn ok_to_stop(
     ids: &[String],
     is_listed: bool,
 ) -> Result<OkToStop, ProbeRefusal> {
-    if !source::is_ceph_set_up(host) {
+    if !source::proxmox::ceph::is_set_up(host) {
         return Err(ProbeRefusal::NoCeph);
     }
     if !is_listed {

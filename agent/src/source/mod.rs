@@ -187,13 +187,13 @@ pub(crate) fn report(host: &Host) -> NodeReport {
     report
 }
 
-/// Runs `pvecm status` now, for operators who want its familiar format.
-pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
-    corosync::pvecm_status(host)
-}
-
-pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
-    proxmox::ceph::is_set_up(host)
+/// Returns a complete reading of this moment.
+pub(crate) fn known_now<T>(value: T) -> Reading<T> {
+    Reading::Known {
+        value,
+        at: jiff::Timestamp::now(),
+        problems: Vec::new(),
+    }
 }
 
 /// All commands of all sources, which a capture records. The agent runs no others, except that it
@@ -228,16 +228,6 @@ pub(crate) const FILES: &[&[&str]] = &[
     system::power::FILES,
     boot::FILES,
 ];
-
-/// Returns the files of the network configuration, including those included by `source` lines.
-pub(crate) fn sourced_files(host: &Host) -> Vec<String> {
-    network::interfaces::files(host)
-}
-
-/// Returns the daemon sockets to query, each with its request.
-pub(crate) fn json_rpc_calls(host: &Host) -> Vec<(String, String)> {
-    network::ovs::json_rpc_calls(host)
-}
 
 /// Returns the reason to skip a command on this node, even if it is installed.
 pub(crate) fn reason_to_skip(host: &Host, command: &HostCommand) -> Option<&'static str> {

@@ -81,10 +81,7 @@ impl ReadingBuilder {
         source: &str,
         found: Result<T, HostError>,
     ) -> T {
-        found.unwrap_or_else(|error| {
-            self.record_error(source, &error);
-            T::default()
-        })
+        self.or_not_read(source, found).unwrap_or_default()
     }
 
     /// Like [`Self::or_record_error`], for callers that must tell an error from absent data.

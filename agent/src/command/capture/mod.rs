@@ -128,7 +128,7 @@ fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let mut progress = CaptureProgress::new();
     capture_files(&host, &tree, &mut contents, &mut progress)?;
     capture_commands(&host, &tree, &mut contents, &mut progress)?;
-    for (socket, request) in source::json_rpc_calls(&host) {
+    for (socket, request) in source::network::ovs::json_rpc_calls(&host) {
         let answer = host.call_json_rpc(&socket, &request);
         let answer = answer.map(|found| found.map(|text| (text.text, false)));
         contents.record_read_result(&tree, &socket, answer)?;
@@ -164,7 +164,7 @@ fn capture_files(
         }
     }
 
-    for path in source::sourced_files(host) {
+    for path in source::network::interfaces::files(host) {
         if !contents.has_file(&path) {
             capture_file(host, tree, contents, &path)?;
         }

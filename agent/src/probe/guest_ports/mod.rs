@@ -24,9 +24,7 @@ use facts::network::link::BridgePortState;
 use facts::parse::firewall;
 use facts::proxmox::guests::{Guest, GuestKind, GuestNet};
 use facts::report::read_error::ReadError;
-use facts::report::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
-use jiff::Timestamp;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
@@ -41,9 +39,9 @@ use crate::probe::network_test::Snapshot;
 use crate::process::cost::cpu_time_spent;
 use crate::process::lock::locked;
 use crate::process::tick;
-use crate::source::Wake;
 use crate::source::latest_facts::LatestFacts;
 use crate::source::wakes::{Subscriber, Wakes};
+use crate::source::{Wake, known_now};
 
 const ROUND: Duration = Duration::from_millis(ROUND_MS);
 /// The counts are reported, and the bridges listed, once in this many rounds.
@@ -212,10 +210,10 @@ impl State {
         let (mut news, report) = (Vec::new(), self.report());
         if is_due || self.reported.as_ref() != Some(&report) {
             self.reported = Some(report.clone());
-            news.push(Fact::GuestPorts(known(report)));
+            news.push(Fact::GuestPorts(known_now(report)));
         }
         if is_round && self.round >= self.next_listing {
-            news.push(Fact::GuestTraffic(known(self.list(&facts))));
+            news.push(Fact::GuestTraffic(known_now(self.list(&facts))));
         }
         Ok(news)
     }
@@ -417,14 +415,6 @@ fn stopped_addresses<'a>(
         })
         .filter_map(|(port, mac)| mac.filter(|_| heard.contains_key(&port.bridge)))
         .filter(|mac| !heard.values().flatten().any(|it| it.contains(fnv1a(mac))))
-}
-
-fn known<T>(value: T) -> Reading<T> {
-    Reading::Known {
-        value,
-        at: Timestamp::now(),
-        problems: Vec::new(),
-    }
 }
 
 /// Returns the port that a card should have, and the card's address.

@@ -13,9 +13,7 @@ use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::proxmox::logins::{Login, Logins};
-use facts::report::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
-use jiff::Timestamp;
 use proto::v1::TestLogins;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
@@ -24,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::host::{Host, Timeouts};
 use crate::probe::network_test::Snapshot;
 use crate::process::clock::boottime_ms;
+use crate::source::known_now;
 use crate::source::latest_facts::LatestFacts;
 use peer::{Peer, Target};
 
@@ -112,11 +111,7 @@ impl LoginTester {
         loop {
             self.update_targets();
             if let Some(value) = self.report() {
-                return Fact::Logins(Reading::Known {
-                    value,
-                    at: Timestamp::now(),
-                    problems: Vec::new(),
-                });
+                return Fact::Logins(known_now(value));
             }
 
             let deadlines = self.waiting.iter().map(|request| request.until);
@@ -268,7 +263,7 @@ mod tests {
         }
 
         let guests = serde_json::to_string(&guests).unwrap();
-        let at = Timestamp::UNIX_EPOCH;
+        let at = jiff::Timestamp::UNIX_EPOCH;
         let latest_facts = LatestFacts::default();
         for fact in [
             Family::Members.known(MEMBERS, at, Vec::new()).unwrap(),

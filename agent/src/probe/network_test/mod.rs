@@ -28,17 +28,16 @@ use facts::network::active_tests::{
     Arrival, Echo, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort,
 };
 use facts::proof::endpoints::{self, Endpoint, LinkLocal, Server};
-use facts::report::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
 use ipnet::IpNet;
-use jiff::Timestamp;
 use proto::fact::ReadFact;
 use tokio::sync::oneshot;
 
 use crate::host::state_file::StateFile as _;
 use crate::host::{Host, HostError, Timeouts};
 use crate::source::SOURCES;
+use crate::source::known_now;
 use crate::source::latest_facts::LatestFacts;
 use crate::source::network::routes;
 use echo::{Echoes, Own, Plan};
@@ -596,15 +595,11 @@ impl Tester {
             shut_port: self.record.shut_port.clone(),
             arrivals: self.arrivals(),
         });
-        Fact::Tests(Reading::Known {
-            value: NetworkTests {
-                echoes: self.echo_results(),
-                frames,
-                returned_guests: self.returned_guests.clone(),
-            },
-            at: Timestamp::now(),
-            problems: Vec::new(),
-        })
+        Fact::Tests(known_now(NetworkTests {
+            echoes: self.echo_results(),
+            frames,
+            returned_guests: self.returned_guests.clone(),
+        }))
     }
 }
 

@@ -46,13 +46,9 @@ pub(super) fn returned_guests(facts: &impl Facts) -> io::Result<Vec<(u32, IfaceN
 /// Returns the connected cards of the node's running guests, each with its guest.
 pub(super) fn running_cards(facts: &impl Facts) -> Vec<(u32, &GuestNet)> {
     let mut cards = Vec::new();
-    for guest in facts.guests().into_iter().flat_map(|guests| &guests.here) {
-        if let (Some(config), Some(true)) = (&guest.config, guest.running) {
-            cards.extend(config.nets.iter().map(|card| (guest.id, card)));
-        }
+    for guest in facts.known_guests().filter(|it| it.running == Some(true)) {
+        cards.extend(guest.plugged_cards().map(|card| (guest.id, card)));
     }
-
-    cards.retain(|(_, card)| !card.is_unplugged);
     cards
 }
 

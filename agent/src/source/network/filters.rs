@@ -11,10 +11,10 @@ use facts::network::link::Link;
 use facts::parse::ruleset::{BridgeFiltering, Ruleset, iptables, nftables};
 use facts::report::reading::Reading;
 use ipnet::IpNet;
-use jiff::Timestamp;
 
 use super::{interfaces, links};
 use crate::host::{Host, HostError};
+use crate::source::known_now;
 use crate::source::reading_builder::ReadingBuilder;
 
 /// iptables-legacy needs a raw socket, which the agent's unit forbids. So systemd runs it for each
@@ -67,11 +67,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Filters> {
     let rulesets = rulesets.into_iter().filter_map(|(_, ruleset)| ruleset);
     let translated = Vec::from_iter(rulesets.flat_map(|ruleset| ruleset.translated));
     filters.routed = routed_bridges(host, &links, &translated);
-    Reading::Known {
-        value: filters,
-        at: Timestamp::now(),
-        problems: Vec::new(),
-    }
+    known_now(filters)
 }
 
 /// The repair of a filter that drops everything should show soon.

@@ -2,10 +2,10 @@
 
 use facts::report::reading::Reading;
 use facts::system::agent::Agent;
-use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::process::privilege;
+use crate::source::known_now;
 
 /// Reads the agent's own state. Returns `Absent` when examining a capture instead of a live node.
 pub(crate) fn collect(host: &Host) -> Reading<Agent> {
@@ -18,13 +18,9 @@ pub(crate) fn collect(host: &Host) -> Reading<Agent> {
         blind_spots.push(format!("{mount} hangs: its files stay unknown."));
     }
 
-    Reading::Known {
-        value: Agent {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            blind_spots,
-            ..Agent::default()
-        },
-        at: Timestamp::now(),
-        problems: Vec::new(),
-    }
+    known_now(Agent {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        blind_spots,
+        ..Agent::default()
+    })
 }

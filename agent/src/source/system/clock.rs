@@ -12,6 +12,7 @@ use facts::system::clock::Clock;
 
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;
+use crate::source::system::power::has_systemd;
 
 const TRACKING: HostCommand = HostCommand {
     path: "/usr/bin/chronyc",
@@ -25,9 +26,6 @@ const TIMEDATE: HostCommand = HostCommand {
 };
 pub(crate) const COMMANDS: &[HostCommand] = &[TRACKING, TIMEDATE];
 
-/// A directory that exists if systemd is the init system (sd_booted(3)).
-const SYSTEMD: &str = "run/systemd/system";
-
 /// Reads the time synchronisation state. Returns `Absent` if neither chrony nor systemd manages the
 /// clock.
 pub(crate) fn collect(host: &Host) -> Reading<Clock> {
@@ -38,11 +36,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Clock> {
 }
 
 fn read_from_timedatectl(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
-    let has_systemd = host.is_captured()
-        || builder
-            .or_record_error(SYSTEMD, host.list(SYSTEMD))
-            .is_some();
-    if !has_systemd {
+    if !has_systemd(host, builder) {
         return None;
     }
     builder

@@ -5,10 +5,10 @@ use facts::name::{IfaceName, is_guest_interface};
 use facts::report::read_error::ReadError;
 use facts::report::reading::Reading;
 use facts::system::host::{HostLoad, LoadAverage, Memory, PortTraffic, Pressure};
-use jiff::Timestamp;
 use sysinfo::{MemoryRefreshKind, System};
 
 use crate::host::Host;
+use crate::source::known_now;
 
 const INTERFACES: &str = "sys/class/net";
 /// The maximum number of ports whose traffic is reported. SR-IOV can create hundreds.
@@ -27,31 +27,13 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     if host.is_captured() {
         return Reading::Absent;
     }
-    let cpuinfo = host.read("proc/cpuinfo").ok().flatten();
-    let processor = cpuinfo.map(|raw| facts::parse::proc::processor(&raw.text));
-    let (cpu_threads, cpu_generation) = processor.unwrap_or_default();
-
-    match read_host_load() {
-        Ok(load) => Reading::Known {
-            value: HostLoad {
-                memory: load
-                    .memory
-                    .map(|memory| with_zfs_arc_available(host, &memory)),
-                pressure: pressure(host),
-                cpu_threads,
-                cpu_generation,
-                has_kvm: host.exists("sys/class/misc/kvm"),
-                traffic: traffic_of_all_ports(host),
-                ..load
-            },
-            at: Timestamp::now(),
-            problems: Vec::new(),
-        },
+    match read_host_load(host) {
+        Ok(load) => known_now(load),
         Err(error) => Reading::Failed(ReadError::other(error.to_string())),
     }
 }
 
-fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
+fn read_host_load(host: &Host) -> Result<HostLoad, sysinfo::Error> {
     let mut system = System::new()?;
     system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
     let memory = Memory {
@@ -59,6 +41,10 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
         available_bytes: system.available_memory(),
     };
     let load = System::load_average()?;
+    let cpuinfo = host.read("proc/cpuinfo").ok().flatten();
+    let processor = cpuinfo.map(|raw| facts::parse::proc::processor(&raw.text));
+    let (cpu_threads, cpu_generation) = processor.unwrap_or_default();
+
     Ok(HostLoad {
         uptime_s: System::uptime()?,
         load: LoadAverage {
@@ -67,8 +53,12 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
             over_15_min: load.fifteen,
         },
         // Some sandboxes hide the memory figures.
-        memory: Some(memory).filter(|memory| memory.total_bytes > 0),
-        ..HostLoad::default()
+        memory: (memory.total_bytes > 0).then(|| with_zfs_arc_available(host, &memory)),
+        pressure: pressure(host),
+        cpu_threads,
+        cpu_generation,
+        has_kvm: host.exists("sys/class/misc/kvm"),
+        traffic: traffic_of_all_ports(host),
     })
 }
 

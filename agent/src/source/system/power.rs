@@ -78,12 +78,16 @@ pub(crate) fn is_shutting_down(reading: &Reading<Power>) -> bool {
     power.is_some_and(|power| power.state == PowerState::ShuttingDown)
 }
 
-fn read_systemd_state(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
-    let has_systemd = host.is_captured()
+/// Whether systemd's tools are worth asking. A capture can have their output in any case.
+pub(super) fn has_systemd(host: &Host, builder: &mut ReadingBuilder) -> bool {
+    host.is_captured()
         || builder
             .or_record_error(SYSTEMD, host.list(SYSTEMD))
-            .is_some();
-    if !has_systemd {
+            .is_some()
+}
+
+fn read_systemd_state(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
+    if !has_systemd(host, builder) {
         return None;
     }
 
