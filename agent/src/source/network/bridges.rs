@@ -45,7 +45,8 @@ fn read_live(host: &Host) -> Reading<Vec<Bridge>> {
     let Some(links) = links::list_without_sysfs(host, &mut link_builder) else {
         return link_builder.fail();
     };
-    let masters: HashSet<&IfaceName> = bridge_names(&links).into_iter().collect();
+    let masters = links.iter().filter(|link| link.is_bridge());
+    let masters: HashSet<&IfaceName> = masters.map(|link| &link.name).collect();
     if masters.is_empty() {
         return Reading::Absent;
     }
@@ -152,18 +153,19 @@ fn assemble_bridges(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
         .iter()
         .map(|port| (port.name.clone(), port.vlans.clone()))
         .collect();
-    let names = bridge_names(links);
-    let by_name: HashMap<&IfaceName, &Link> = links.iter().map(|link| (&link.name, link)).collect();
-    let mut bridges: Vec<Bridge> = Vec::new();
-    for &name in &names {
-        bridges.push(bridge_without_ports(
-            name.clone(),
-            by_name.get(name).copied(),
-            vlans.remove(name),
-        ));
+    let mut bridges = Vec::new();
+    let mut places = HashMap::new();
+    for link in links.iter().filter(|link| link.is_bridge()) {
+        places.insert(&link.name, bridges.len());
+        bridges.push(Bridge {
+            name: Some(link.name.clone()),
+            operstate: link.operstate.clone(),
+            vlan_filtering: link.vlan_filtering,
+            vlans: vlans.remove(&link.name),
+            ..Bridge::default()
+        });
     }
 
-    let places: HashMap<&IfaceName, usize> = names.iter().copied().zip(0..).collect();
     for link in links {
         let place = link.master.as_ref().and_then(|master| places.get(master));
         if let Some(bridge) = place.and_then(|place| bridges.get_mut(*place)) {
@@ -185,42 +187,12 @@ fn assemble_bridges(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
         })
         .collect();
     if !orphans.is_empty() {
-        let mut nameless = empty_bridge(None);
-        nameless.ports = orphans;
-        bridges.push(nameless);
+        bridges.push(Bridge {
+            ports: orphans,
+            ..Bridge::default()
+        });
     }
     bridges
-}
-
-fn bridge_names(links: &[Link]) -> Vec<&IfaceName> {
-    links
-        .iter()
-        .filter(|link| link.kind.as_deref() == Some("bridge"))
-        .map(|link| &link.name)
-        .collect()
-}
-
-fn bridge_without_ports(
-    name: IfaceName,
-    link: Option<&Link>,
-    vlans: Option<Vec<VlanRange>>,
-) -> Bridge {
-    let mut bridge = empty_bridge(Some(name));
-    bridge.vlans = vlans;
-    bridge.operstate = link.and_then(|link| link.operstate.clone());
-    bridge.vlan_filtering = link.and_then(|link| link.vlan_filtering);
-    bridge
-}
-
-fn empty_bridge(name: Option<IfaceName>) -> Bridge {
-    Bridge {
-        name,
-        operstate: None,
-        vlan_filtering: None,
-        vlans: None,
-        ports: Vec::new(),
-        seen: None,
-    }
 }
 
 #[cfg(test)]

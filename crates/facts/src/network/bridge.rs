@@ -11,7 +11,7 @@ use crate::name::{IfaceName, VlanId};
 use crate::network::link::{BridgePortState, OperState};
 
 /// A Linux bridge with its ports and VLANs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bridge {
     /// The bridge's name. `None` marks a placeholder that collects ports with VLANs but no known
     /// bridge (such a port may itself be a bridge). There is at most one, and it comes last.
