@@ -6,8 +6,8 @@
 //! reports that. When corosync resumes, the thread continues and resends everything.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use mio::{Poll, Waker};
 
 use super::watch::{CorosyncWatch, WAKE};
 use crate::host::Timeouts;
+use crate::process::lock::locked;
 
 /// Maximum time that the watcher thread may spend in one operation before it counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -64,14 +65,14 @@ impl Supervisor {
     /// Returns the time by which the watcher thread must next show that it is alive. Until then,
     /// [`Self::failures_if_overdue`] reports no timeout.
     pub(crate) fn deadline(&self) -> Instant {
-        self.heartbeat.deadline()
+        *locked(&self.heartbeat.deadline)
     }
 
     /// Returns failure readings for corosync if the watcher thread missed its deadline or ended.
     /// Reports each stall only once.
     pub(crate) fn failures_if_overdue(&self, now: Instant) -> Option<[Fact; 2]> {
         let has_ended = self.thread.is_finished();
-        if now < self.heartbeat.deadline() && !has_ended {
+        if now < self.deadline() && !has_ended {
             return None;
         }
         if self
@@ -108,9 +109,8 @@ impl Drop for Supervisor {
 /// State shared between the thread and its supervisor.
 #[derive(Debug)]
 pub(super) struct Heartbeat {
-    began: Instant,
-    /// The deadline for the next sign of life, in milliseconds since `began`.
-    deadline_ms: AtomicU64,
+    /// The deadline for the next sign of life.
+    deadline: Mutex<Instant>,
     /// Whether a stall was reported and the thread has sent no data since.
     is_stall_reported: AtomicBool,
     is_stopped: AtomicBool,
@@ -118,26 +118,17 @@ pub(super) struct Heartbeat {
 
 impl Heartbeat {
     fn new() -> Self {
-        let heartbeat = Self {
-            began: Instant::now(),
-            deadline_ms: AtomicU64::new(0),
+        Self {
+            deadline: Mutex::new(Instant::now() + TIMEOUT),
             is_stall_reported: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
-        };
-        heartbeat.beat(Duration::ZERO);
-        heartbeat
+        }
     }
 
     /// Records that the thread is alive and extends its deadline. `wait` is how long the thread
     /// intends to sleep next.
     pub(super) fn beat(&self, wait: Duration) {
-        let due = self.began.elapsed() + wait + TIMEOUT;
-        let due_ms = u64::try_from(due.as_millis()).unwrap_or(u64::MAX);
-        self.deadline_ms.store(due_ms, Ordering::Release);
-    }
-
-    fn deadline(&self) -> Instant {
-        self.began + Duration::from_millis(self.deadline_ms.load(Ordering::Acquire))
+        *locked(&self.deadline) = Instant::now() + wait + TIMEOUT;
     }
 
     /// Returns and clears the "stall reported" flag. If it was set, the caller resends everything.
