@@ -38,8 +38,8 @@ pub(crate) fn leave(args: &Args) -> anyhow::Result<Vec<String>> {
     Ok(vec![format!(
         "{} left the collector at {}. If the agent runs, restart it: `systemctl restart quorate-agent`. The \
          certificate stays valid; to revoke it: `{}`.",
-        enrolled.node,
+        enrolled.about.node,
         first_address(&enrolled),
-        shell!("quorate-collector remove node {}", enrolled.node)
+        shell!("quorate-collector remove node {}", enrolled.about.node)
     )])
 }

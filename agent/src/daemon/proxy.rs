@@ -50,5 +50,5 @@ fn load_enrolment(state_dir: &Path) -> Result<(Vec<String>, Arc<ClientConfig>), 
     let enrolled = NodeEnrolment::load(state_dir).map_err(|error| error_chain(&error))?;
     let enrolled = enrolled.ok_or("this node is not enrolled: run `quorate-agent join`")?;
     let tls = enrolled.tls().map_err(|error| error_chain(&error))?;
-    Ok((enrolled.addresses, tls))
+    Ok((enrolled.about.addresses, tls))
 }

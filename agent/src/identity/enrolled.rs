@@ -88,6 +88,14 @@ impl From<Authority> for v1::Authority {
 /// A snapshot of this node's enrolment. Changes return a new snapshot or need a reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeEnrolment {
+    pub(crate) about: EnrolmentJson,
+    pub(crate) dir: PathBuf,
+    trust: Vec<Fingerprint>,
+}
+
+/// The file `collector.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EnrolmentJson {
     /// The collector's HOST:PORT addresses for enrolled nodes, in the order to try. Never empty.
     pub(crate) addresses: Vec<String>,
     pub(crate) cluster: ClusterId,
@@ -96,19 +104,6 @@ pub(crate) struct NodeEnrolment {
     /// The collector's id and epoch. They are sent in the `Hello` message, so that a collector
     /// notices if a restored copy of it exists.
     pub(crate) authority: Authority,
-    pub(crate) dir: PathBuf,
-    certificate: String,
-    trust: Vec<Fingerprint>,
-}
-
-/// The file `collector.json`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct EnrolmentJson {
-    pub(super) addresses: Vec<String>,
-    pub(super) cluster: ClusterId,
-    pub(super) cluster_name: String,
-    pub(super) node: NodeName,
-    pub(super) authority: Authority,
     /// The certificate's SHA-256 in hex. `quorate install` compares it with the collector's.
     pub(super) certificate: String,
 }
@@ -131,11 +126,9 @@ impl NodeEnrolment {
     /// Returns whether the enrolment differs so much from `before` that the stream to the collector
     /// must be reopened.
     pub(crate) fn needs_new_stream(&self, before: &Self) -> bool {
-        let before = Self {
-            // Ignore changed addresses: they matter only for the next connection.
-            addresses: self.addresses.clone(),
-            ..before.clone()
-        };
+        let mut before = before.clone();
+        // Ignore changed addresses: they matter only for the next connection.
+        before.about.addresses.clone_from(&self.about.addresses);
         *self != before
     }
 
@@ -145,25 +138,10 @@ impl NodeEnrolment {
             return Ok(None);
         };
 
-        let dir = parent.join(CURRENT);
-        let trust = files.trust.iter().map(|der| fingerprint(der)).collect();
-        let EnrolmentJson {
-            addresses,
-            cluster,
-            cluster_name,
-            node,
-            authority,
-            certificate,
-        } = files.about;
         Ok(Some(Self {
-            addresses,
-            cluster,
-            cluster_name,
-            node,
-            authority,
-            dir,
-            certificate,
-            trust,
+            about: files.about,
+            dir: parent.join(CURRENT),
+            trust: files.trust.iter().map(|der| fingerprint(der)).collect(),
         }))
     }
 
@@ -195,7 +173,7 @@ impl NodeEnrolment {
     /// stored one. A lower epoch comes from an outdated copy of the collector, and later `Hello`
     /// messages must keep showing it the higher one.
     pub(crate) fn store_epoch(&self, epoch: u64) -> Result<Self, EnrolledError> {
-        if epoch <= self.authority.epoch {
+        if epoch <= self.about.authority.epoch {
             return Ok(self.clone());
         }
         self.update(|files| files.about.authority.epoch = epoch.max(files.about.authority.epoch))
@@ -208,19 +186,15 @@ impl NodeEnrolment {
         let mut files = self.load_files()?;
         change(&mut files);
         locked.store(CURRENT, &files.contents()?)?;
-        self.reload()
-    }
-
-    fn reload(&self) -> Result<Self, EnrolledError> {
-        Self::read(self.parent())?.ok_or_else(|| gone_error(&self.authority))
+        Self::read(self.parent())?.ok_or_else(|| gone_error(&self.about.authority))
     }
 
     /// Loads the files. Fails if the node has since left or joined again, so that a stream from
     /// before a change of the CA cannot alter the new enrolment.
     fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
         match EnrolmentFiles::read(self.parent())? {
-            Some(files) if files.about.certificate == self.certificate => Ok(files),
-            _ => Err(gone_error(&self.authority)),
+            Some(files) if files.about.certificate == self.about.certificate => Ok(files),
+            _ => Err(gone_error(&self.about.authority)),
         }
     }
 

@@ -28,10 +28,10 @@ pub(crate) async fn join(
         known => known?,
     };
     // An enrolment from the node's former cluster does not count.
-    let known = known.filter(|known| known.cluster == member.cluster);
+    let known = known.filter(|known| known.about.cluster == member.cluster);
     if let Some(known) = &known
         && known.trusts(invitation.token.ca())
-        && known.node == member.node
+        && known.about.node == member.node
         && !replace
     {
         return Ok(JoinOutcome::Already(known.clone()));
@@ -40,7 +40,7 @@ pub(crate) async fn join(
     let dir = state_dir.join(ENROLMENT);
     let request = request::pending_key(&dir, &invitation.token)?;
     // The request names the current collector, so that any other one refuses this node.
-    let collector = known.as_ref().map(|known| &known.authority);
+    let collector = known.as_ref().map(|known| &known.about.authority);
     let files = enrol(invitation, member, request, collector).await?;
 
     let enrolled = NodeEnrolment::store(state_dir, &files)?;

@@ -102,16 +102,16 @@ impl UplinkContext {
     pub(super) fn hello(&self, enrolled: &NodeEnrolment, spool: SpoolRange) -> v1::Hello {
         v1::Hello {
             cluster: Some(v1::Cluster {
-                id: enrolled.cluster.as_str().to_owned(),
-                name: enrolled.cluster_name.clone(),
+                id: enrolled.about.cluster.as_str().to_owned(),
+                name: enrolled.about.cluster_name.clone(),
             }),
-            node: enrolled.node.as_str().to_owned(),
+            node: enrolled.about.node.as_str().to_owned(),
             agent: Some(software()),
             boot_id: self.boot_id.clone(),
             spool_id: spool.id.to_vec(),
             spool_first: spool.first,
             spool_next: spool.next,
-            authority: Some(enrolled.authority.clone().into()),
+            authority: Some(enrolled.about.authority.clone().into()),
             instance: self.instance.to_vec(),
         }
     }
@@ -270,10 +270,14 @@ mod tests {
             timeouts: Timeouts::new(Timeouts::FOR_REPORT),
             latest_facts: latest_facts.clone(),
             spool: None,
-            counter_checks: CounterChecks::default(),
-            wakes: Wakes::default(),
-            logins: LoginHandle::default(),
-            tester: crate::probe::network_test::TesterHandle::default(),
+            prober: Prober::new(
+                Timeouts::new(Timeouts::FOR_DAEMON),
+                latest_facts.clone(),
+                CounterChecks::default(),
+                Wakes::default(),
+                crate::probe::network_test::TesterHandle::default(),
+                LoginHandle::default(),
+            ),
         });
         shared.note_welcome("c:7460", v1::Dropped::default());
         latest_facts.post(ReadFact {

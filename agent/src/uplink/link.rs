@@ -123,7 +123,7 @@ impl CollectorLink {
     /// Sets `broken` to the address if its connection broke.
     async fn try_addresses(&mut self, broken: &mut Option<String>) -> Option<Duration> {
         let mut addresses = AddressQueue::new(
-            &self.enrolled.borrow_and_update().addresses,
+            &self.enrolled.borrow_and_update().about.addresses,
             broken.as_ref(),
         );
         while let Some(address) = addresses.next() {
@@ -178,7 +178,7 @@ impl CollectorLink {
         let tls = spawn_blocking(move || for_tls.tls()).await;
         let tls = tls.map_err(StreamEnd::from_tls_task)??;
 
-        if let Some(first) = enrolled.addresses.first() {
+        if let Some(first) = enrolled.about.addresses.first() {
             routes::note_collector(first);
         }
         let (channel, peer) = dial_with_peer(address, tls).await?;

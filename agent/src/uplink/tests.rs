@@ -82,10 +82,10 @@ impl UplinkFixture {
             prober: Prober::new(
                 Timeouts::new(Timeouts::FOR_DAEMON),
                 self.latest_facts.clone(),
-                Default::default(),
-                Default::default(),
-                Default::default(),
-                Default::default(),
+                CounterChecks::default(),
+                Wakes::default(),
+                crate::probe::network_test::TesterHandle::default(),
+                LoginHandle::default(),
             ),
             spool: Some(Arc::clone(&self.spool)),
         })
@@ -332,7 +332,7 @@ async fn rejects_collector_with_untrusted_ca() {
     let mut untrusted = FakeCollector::start().await;
     let about = enrolled.dir.join("collector.json");
     let text = std::fs::read_to_string(&about).unwrap();
-    let text = text.replace(&enrolled.addresses[0], &untrusted.fleet_address());
+    let text = text.replace(&enrolled.about.addresses[0], &untrusted.fleet_address());
     std::fs::write(&about, text).unwrap();
     let uplink = fixture.begin();
     wait_until_async(|| uplink.to_json().contains("invalid peer certificate")).await;

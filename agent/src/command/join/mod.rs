@@ -97,9 +97,7 @@ fn restart_and_report(
     enrolled: &NodeEnrolment,
     member: &ClusterMembership,
 ) -> Vec<String> {
-    let NodeEnrolment {
-        node, cluster_name, ..
-    } = enrolled;
+    let (node, cluster_name) = (&enrolled.about.node, &enrolled.about.cluster_name);
     let next = if paths.restart_agent() {
         "The agent is started."
     } else {
@@ -113,7 +111,7 @@ fn restart_and_report(
         lines.push(format!(
             "On the other nodes of {cluster_name}, add --cluster-id {} to the command: without Proxmox VE a cluster has \
              no id of its own.",
-            enrolled.cluster
+            enrolled.about.cluster
         ));
     }
     lines
@@ -122,14 +120,14 @@ fn restart_and_report(
 fn already_enrolled_message(enrolled: &NodeEnrolment) -> String {
     format!(
         "{} of {} is already enrolled with that collector, at {}; --replace gets a new certificate.",
-        enrolled.node,
-        enrolled.cluster_name,
+        enrolled.about.node,
+        enrolled.about.cluster_name,
         first_address(enrolled),
     )
 }
 
 pub(crate) fn first_address(enrolled: &NodeEnrolment) -> &str {
-    enrolled.addresses.first().map_or("", String::as_str)
+    enrolled.about.addresses.first().map_or("", String::as_str)
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ impl NodeEnrolment {
         if !announced.contains(&in_use) {
             announced.insert(0, in_use);
         }
-        if announced == self.addresses {
+        if announced == self.about.addresses {
             return Ok(false);
         }
 

@@ -79,10 +79,10 @@ fn invitation_of(collector: &FakeCollector) -> Invitation {
 async fn join_does_not_expose_the_private_key() {
     let fixture = JoinFixture::start().await;
     let enrolled = fixture.enrolled().await;
-    assert_eq!(enrolled.authority.collector, COLLECTOR);
-    assert_eq!(enrolled.cluster, fixture.member.cluster);
-    assert_eq!(enrolled.cluster_name, "lab");
-    assert_eq!(enrolled.authority.epoch, 1);
+    assert_eq!(enrolled.about.authority.collector, COLLECTOR);
+    assert_eq!(enrolled.about.cluster, fixture.member.cluster);
+    assert_eq!(enrolled.about.cluster_name, "lab");
+    assert_eq!(enrolled.about.authority.epoch, 1);
     assert_eq!(fixture.stored().as_ref(), Some(&enrolled));
     enrolled.tls().unwrap();
     let mode = |path: PathBuf| fs::metadata(path).unwrap().mode() & 0o7777;
@@ -145,7 +145,7 @@ async fn join_request_names_the_current_collector_until_the_node_leaves() {
     // A stream to the first collector that is still open cannot change the new enrolment.
     let stale = first.store_epoch(9);
     assert!(matches!(stale, Err(EnrolledError::Gone { .. })));
-    let stored = fixture.stored().unwrap().authority;
+    let stored = fixture.stored().unwrap().about.authority;
     assert_eq!((stored.collector.as_str(), stored.epoch), (OTHER, 1));
 }
 
@@ -158,9 +158,9 @@ async fn highest_epoch_is_kept_until_the_node_joins_again() {
     // The outdated copy of the collector answers again, with lower epochs.
     restored.store_epoch(1).unwrap();
     first.store_epoch(2).unwrap();
-    assert_eq!(fixture.stored().unwrap().authority.epoch, 7);
+    assert_eq!(fixture.stored().unwrap().about.authority.epoch, 7);
     fixture.join(&fixture.invitation(), true).await.unwrap();
-    assert_eq!(fixture.stored().unwrap().authority.epoch, 1);
+    assert_eq!(fixture.stored().unwrap().about.authority.epoch, 1);
 }
 
 #[tokio::test]
@@ -293,10 +293,10 @@ async fn moved_or_renamed_node_joins_again() {
     fixture.enrolled().await;
 
     fixture.member.cluster = facts::name::identity::ClusterId::new(OTHER).unwrap();
-    assert_eq!(fixture.enrolled().await.cluster.as_str(), OTHER);
+    assert_eq!(fixture.enrolled().await.about.cluster.as_str(), OTHER);
 
     fixture.member.node = facts::name::NodeName::new("pve-02").unwrap();
-    assert_eq!(fixture.enrolled().await.node.as_str(), "pve-02");
+    assert_eq!(fixture.enrolled().await.about.node.as_str(), "pve-02");
 }
 
 /// A thief with the old CA's key can still have a stream while the node joins the new CA.
