@@ -224,7 +224,8 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     }
 
     let temporary = path.with_extension("new");
-    let result = write_and_sync(&temporary, bytes).and_then(|()| fs::rename(&temporary, path));
+    let result =
+        write_and_sync(&temporary, 0o600, bytes).and_then(|()| fs::rename(&temporary, path));
     if result.is_err() {
         // Ignore errors: a leftover temporary file is harmless and is overwritten next time.
         let _ = fs::remove_file(&temporary);
@@ -232,9 +233,9 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     result
 }
 
-fn write_and_sync(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn write_and_sync(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
+    options.write(true).create(true).truncate(true).mode(mode);
     let mut file = options.open(path)?;
     file.write_all(bytes)?;
     file.sync_all()

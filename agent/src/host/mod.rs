@@ -37,6 +37,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(crate) use command::{HostCommand, ToolOutput, is_denial};
+pub(crate) use file::write_and_sync;
 pub(crate) use socket::ObjectEnd;
 pub(crate) use timeouts::Timeouts;
 

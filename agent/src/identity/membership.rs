@@ -7,7 +7,6 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use facts::corosync::conf::{CorosyncConf, node_names};
@@ -21,7 +20,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::certificate::CaIdentity;
-use crate::host::{Host, HostError};
+use crate::host::{Host, HostError, write_and_sync};
 
 /// The CA that Proxmox VE creates with a cluster.
 const PVE_CA: &str = "etc/pve/pve-root-ca.pem";
@@ -267,15 +266,7 @@ fn store_id(path: &Path, id: &ClusterId) -> io::Result<()> {
     fs::create_dir_all(dir)?;
 
     let new = path.with_extension("new");
-    let mut open = fs::OpenOptions::new();
-    let mut file = open
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o644)
-        .open(&new)?;
-    io::Write::write_all(&mut file, format!("{id}\n").as_bytes())?;
-    file.sync_all()?;
+    write_and_sync(&new, 0o644, format!("{id}\n").as_bytes())?;
 
     fs::rename(&new, path)?;
     fs::File::open(dir)?.sync_all()
@@ -291,13 +282,9 @@ fn generate_id() -> Result<ClusterId, MembershipError> {
     let number = number & !(0xf << VERSION_BIT | 0xc << VARIANT_BIT);
     let number = number | 0x4 << VERSION_BIT | 0x8 << VARIANT_BIT;
 
-    let digits = format!("{number:032x}");
-    let mut text = String::with_capacity(36);
-    for (at, digit) in digits.chars().enumerate() {
-        if [8, 12, 16, 20].contains(&at) {
-            text.push('-');
-        }
-        text.push(digit);
+    let mut text = format!("{number:032x}");
+    for at in [20, 16, 12, 8] {
+        text.insert(at, '-');
     }
     ClusterId::new(text).map_err(|_| MembershipError::NoRandom)
 }

@@ -5,8 +5,7 @@
 //! token.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::Path;
 
 use proto::hex::to_hex;
@@ -16,6 +15,7 @@ use rcgen::{CertificateParams, KeyPair};
 use super::atomic_dir::{LockedDir, StoreError};
 use super::enrolled::EnrolledError;
 use super::enrolment_client::ExchangeError;
+use crate::host::write_and_sync;
 
 /// File name prefix of a key whose certificate request is not answered yet. The rest of the name is
 /// derived from the token's secret.
@@ -66,11 +66,7 @@ pub(super) fn pending_key(
 }
 
 fn write_key(dir: &Path, path: &Path, key_pem: &str) -> io::Result<()> {
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(path)?;
-    file.write_all(key_pem.as_bytes())?;
-    file.sync_all()?;
+    write_and_sync(path, 0o600, key_pem.as_bytes())?;
     File::open(dir)?.sync_all()
 }
 
