@@ -8,17 +8,19 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
+use nix::unistd::geteuid;
 use serde::Serialize;
 
 use crate::host::secret::{NEVER_READ, is_secret_file, redact_file};
 use crate::host::{Host, HostError, Timeouts};
-use crate::process::exit::{NO_ANSWER, print_error, print_output_error};
+use crate::process::exit::print_result;
 use crate::source;
 
-use tree::Tree;
+use tree::{Tree, TreeError};
 
 /// Maximum size of the log tail that is captured.
 const MAX_LOG_BYTES: u64 = 1 << 20;
@@ -33,41 +35,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    match capture(&args.out) {
-        Ok(0) => {
-            print_error(&format!(
-                "found nothing to capture; capture.json in {} lists what was tried",
-                args.out.display()
-            ));
-            ExitCode::from(NO_ANSWER)
-        }
-        Ok(taken) => match print_summary(&args.out, taken) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                print_output_error(&error);
-                ExitCode::from(NO_ANSWER)
-            }
-        },
-        Err(error) => {
-            print_error(&error_chain(&error));
-            ExitCode::from(NO_ANSWER)
-        }
-    }
-}
-
-fn print_summary(dir: &Path, taken: usize) -> io::Result<()> {
-    let dir = dir.display();
-    let mut out = io::stdout().lock();
-    writeln!(
-        out,
-        "captured {taken} files into {dir}; capture.json there lists what is missing, and why"
-    )?;
-    writeln!(
-        out,
-        "examine it with: {}",
-        shell!("quorate-agent snapshot --root {}", dir)
-    )?;
-    out.flush()
+    print_result(capture(&args.out))
 }
 
 /// `capture.json`: lists the captured and the skipped files.
@@ -78,7 +46,7 @@ struct Contents {
     hostname: Option<String>,
     kernel: Option<String>,
     /// Whether the capture ran as root. Other users cannot read everything.
-    as_root: Option<bool>,
+    as_root: bool,
     taken: Vec<CapturedFile>,
     skipped: Vec<SkippedFile>,
     never_read: &'static [&'static str],
@@ -110,34 +78,52 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
-/// Writes the capture into `dir` and returns the number of captured files.
-fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
+/// A capture that is being written.
+struct Capture {
+    host: Host,
+    tree: Tree,
+    contents: Contents,
+}
+
+/// Writes the capture into `dir`, and returns the lines to print.
+fn capture(dir: &Path) -> anyhow::Result<Vec<String>> {
     let tree = Tree::create(dir)?;
     let host = Host::live(&Timeouts::new(Timeouts::FOR_REPORT));
-    let mut contents = Contents {
+    let contents = Contents {
         version: env!("CARGO_PKG_VERSION"),
         at: Timestamp::now(),
         hostname: read_trimmed(&host, "proc/sys/kernel/hostname"),
         kernel: read_trimmed(&host, "proc/sys/kernel/osrelease"),
-        as_root: runs_as_root(&host),
+        as_root: geteuid().is_root(),
         taken: Vec::new(),
         skipped: Vec::new(),
         never_read: NEVER_READ,
     };
 
-    let mut progress = CaptureProgress::new();
-    capture_files(&host, &tree, &mut contents, &mut progress)?;
-    capture_commands(&host, &tree, &mut contents, &mut progress)?;
-    for (socket, request) in source::network::ovs::json_rpc_calls(&host) {
-        let answer = host.call_json_rpc(&socket, &request);
-        let answer = answer.map(|found| found.map(|text| (text.text, false)));
-        contents.record_read_result(&tree, &socket, answer)?;
-    }
-    progress.clear_line();
+    let mut capture = Capture {
+        host,
+        tree,
+        contents,
+    };
+    capture.add_files()?;
+    capture.add_commands()?;
+    show_progress("");
 
-    let json = serde_json::to_string_pretty(&contents).unwrap_or_default();
-    tree.write("capture.json", &json)?;
-    Ok(contents.taken.len())
+    let json = serde_json::to_string_pretty(&capture.contents).unwrap_or_default();
+    capture.tree.write("capture.json", &json)?;
+
+    let (dir, taken) = (dir.display(), capture.contents.taken.len());
+    ensure!(
+        taken > 0,
+        "found nothing to capture; capture.json in {dir} lists what was tried"
+    );
+    let examine = shell!("quorate-agent snapshot --root {}", dir);
+    Ok(vec![
+        format!(
+            "captured {taken} files into {dir}; capture.json there lists what is missing, and why"
+        ),
+        format!("examine it with: {examine}"),
+    ])
 }
 
 fn read_trimmed(host: &Host, path: &str) -> Option<String> {
@@ -145,95 +131,85 @@ fn read_trimmed(host: &Host, path: &str) -> Option<String> {
     Some(file.text.trim().to_owned())
 }
 
-/// Copies all files that the sources read into the capture.
-fn capture_files(
-    host: &Host,
-    tree: &Tree,
-    contents: &mut Contents,
-    progress: &mut CaptureProgress,
-) -> Result<(), tree::TreeError> {
-    for pattern in source::FILES.iter().copied().flatten() {
-        progress.show_step(pattern);
-        match host.expand_pattern(pattern) {
-            Ok(paths) => {
-                for path in paths {
-                    capture_file(host, tree, contents, &path)?;
+impl Capture {
+    /// Copies all files that the sources read into the capture.
+    fn add_files(&mut self) -> Result<(), TreeError> {
+        for pattern in source::FILES.iter().copied().flatten() {
+            show_progress(&format!("reading {pattern}"));
+            match self.host.expand_pattern(pattern) {
+                Ok(paths) => {
+                    for path in paths {
+                        self.copy_file(&path)?;
+                    }
                 }
+                Err(error) => self.record_skipped(pattern, error_chain(&error)),
             }
-            Err(error) => contents.record_skipped(pattern, error_chain(&error)),
         }
+
+        for path in source::network::interfaces::files(&self.host) {
+            if !self.has_file(&path) {
+                self.copy_file(&path)?;
+            }
+        }
+        Ok(())
     }
 
-    for path in source::network::interfaces::files(host) {
-        if !contents.has_file(&path) {
-            capture_file(host, tree, contents, &path)?;
-        }
-    }
-    Ok(())
-}
-
-/// Runs the commands of all sources, and stores their output below `commands/`.
-fn capture_commands(
-    host: &Host,
-    tree: &Tree,
-    contents: &mut Contents,
-    progress: &mut CaptureProgress,
-) -> Result<(), tree::TreeError> {
-    for command in source::COMMANDS.iter().copied().flatten() {
-        let path = format!("commands/{}", command.capture_name());
-        if let Some(why) = source::reason_to_skip(host, command) {
-            contents.record_skipped(&path, why.to_owned());
-            continue;
-        }
-
-        progress.show_step(command.path);
-        match host.command_outputs(command) {
-            Ok(answers) if answers.is_empty() => {
-                contents.record_skipped(&path, format!("{} is not installed", command.path));
+    /// Runs the commands of all sources, and stores their output below `commands/`. Then asks the daemons.
+    fn add_commands(&mut self) -> Result<(), TreeError> {
+        for command in source::COMMANDS.iter().copied().flatten() {
+            let path = format!("commands/{}", command.capture_name());
+            if let Some(why) = source::reason_to_skip(&self.host, command) {
+                self.record_skipped(&path, why.to_owned());
+                continue;
             }
-            Ok(answers) => {
-                for text in answers.iter().flatten() {
-                    contents.add_file(tree, &path, &text.text, false)?;
+
+            show_progress(&format!("reading {}", command.path));
+            match self.host.command_outputs(command) {
+                Ok(answers) if answers.is_empty() => {
+                    self.record_skipped(&path, format!("{} is not installed", command.path));
                 }
+                Ok(answers) => {
+                    for text in answers.iter().flatten() {
+                        self.add_file(&path, &text.text, false)?;
+                    }
+                }
+                Err(error) => self.record_skipped(&path, error_chain(&error)),
             }
-            Err(error) => contents.record_skipped(&path, error_chain(&error)),
         }
-    }
-    Ok(())
-}
 
-/// Copies one file into the capture, or records why it is skipped. Of a log, only the end is
-/// copied.
-fn capture_file(
-    host: &Host,
-    tree: &Tree,
-    contents: &mut Contents,
-    path: &str,
-) -> Result<(), tree::TreeError> {
-    if is_secret_file(path) {
-        contents.record_skipped(path, "its name says that it holds a secret".to_owned());
-        return Ok(());
+        for (socket, request) in source::network::ovs::json_rpc_calls(&self.host) {
+            let answer = self.host.call_json_rpc(&socket, &request);
+            let answer = answer.map(|found| found.map(|text| (text.text, false)));
+            self.record_read_result(&socket, answer)?;
+        }
+        Ok(())
     }
 
-    let found = if path.starts_with(LOGS) {
-        host.read_end(path, MAX_LOG_BYTES)
-    } else {
-        let read = host.read(path);
-        read.map(|found| found.map(|text| (text.text, false)))
-    };
-    contents.record_read_result(tree, path, found)
-}
+    /// Copies one file into the capture, or records why it is skipped. Of a log, only the end is
+    /// copied.
+    fn copy_file(&mut self, path: &str) -> Result<(), TreeError> {
+        if is_secret_file(path) {
+            self.record_skipped(path, "its name says that it holds a secret".to_owned());
+            return Ok(());
+        }
 
-impl Contents {
+        let found = if path.starts_with(LOGS) {
+            self.host.read_end(path, MAX_LOG_BYTES)
+        } else {
+            let read = self.host.read(path);
+            read.map(|found| found.map(|text| (text.text, false)))
+        };
+        self.record_read_result(path, found)
+    }
+
     /// Records the result of reading one file: its text, and whether the text was truncated.
     fn record_read_result(
         &mut self,
-        tree: &Tree,
         path: &str,
         found: Result<Option<(String, bool)>, HostError>,
-    ) -> Result<(), tree::TreeError> {
+    ) -> Result<(), TreeError> {
         match found {
-            Ok(Some((text, cut))) => self.add_file(tree, path, &text, cut)?,
+            Ok(Some((text, cut))) => self.add_file(path, &text, cut)?,
             Ok(None) => self.record_skipped(path, "it is not there".to_owned()),
             Err(error) => self.record_skipped(path, error_chain(&error)),
         }
@@ -241,17 +217,11 @@ impl Contents {
     }
 
     /// Writes a file into the capture without its secrets, and lists it as captured.
-    fn add_file(
-        &mut self,
-        tree: &Tree,
-        path: &str,
-        text: &str,
-        cut: bool,
-    ) -> Result<(), tree::TreeError> {
+    fn add_file(&mut self, path: &str, text: &str, cut: bool) -> Result<(), TreeError> {
         let whole_lines = if cut { skip_first_line(text) } else { text };
         let (clean, lines_left_out) = redact_file(path, whole_lines);
-        tree.write(path, &clean)?;
-        self.taken.push(CapturedFile {
+        self.tree.write(path, &clean)?;
+        self.contents.taken.push(CapturedFile {
             path: path.to_owned(),
             bytes: clean.len(),
             lines_left_out,
@@ -261,11 +231,11 @@ impl Contents {
     }
 
     fn has_file(&self, path: &str) -> bool {
-        self.taken.iter().any(|taken| taken.path == path)
+        self.contents.taken.iter().any(|taken| taken.path == path)
     }
 
     fn record_skipped(&mut self, path: &str, why: String) {
-        self.skipped.push(SkippedFile {
+        self.contents.skipped.push(SkippedFile {
             path: path.to_owned(),
             why,
         });
@@ -278,39 +248,10 @@ fn skip_first_line(text: &str) -> &str {
         .map_or("", |(_, whole_lines)| whole_lines)
 }
 
-/// Returns whether this process runs as root, from the effective user id in `/proc/self/status`.
-/// The line's format is `Uid: real effective saved file-system`.
-fn runs_as_root(host: &Host) -> Option<bool> {
-    let status = host.read("proc/self/status").ok()??;
-    let line = status
-        .text
-        .lines()
-        .find_map(|line| line.strip_prefix("Uid:"))?;
-    Some(line.split_whitespace().nth(1)? == "0")
-}
-
 /// Shows the current step on a terminal, because a hanging tool delays the capture.
-struct CaptureProgress {
-    shown: bool,
-}
-
-impl CaptureProgress {
-    fn new() -> Self {
-        Self {
-            shown: io::stderr().is_terminal(),
-        }
-    }
-
-    fn show_step(&mut self, what: &str) {
-        if self.shown {
-            // Ignore write errors: a closed terminal needs no progress output.
-            let _ = write!(io::stderr(), "\r\u{1b}[Kreading {what}");
-        }
-    }
-
-    fn clear_line(&mut self) {
-        if self.shown {
-            let _ = write!(io::stderr(), "\r\u{1b}[K");
-        }
+fn show_progress(line: &str) {
+    if io::stderr().is_terminal() {
+        // Ignore write errors: a closed terminal needs no progress output.
+        let _ = write!(io::stderr(), "\r\u{1b}[K{line}");
     }
 }
