@@ -48,8 +48,8 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         last_working::load_into(value, &host, &config.state_dir);
     }
 
-    let summary = FamilySummary::from_report(&report);
-    if !summary.anything_there {
+    let states = report.read_states();
+    if states.iter().all(|(_, state)| state.is_absent()) {
         return report_failure(args, &nothing_to_read_message(args.root.as_deref()));
     }
 
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         print_lines(&report)
     };
     match printed {
-        Ok(()) if summary.anything_known => ExitCode::SUCCESS,
+        Ok(()) if states.iter().any(|(_, state)| state.known) => ExitCode::SUCCESS,
         Ok(()) => {
             print_error("no source could be read; the report says why");
             ExitCode::from(NO_ANSWER)
@@ -167,24 +167,4 @@ fn print_lines(report: &NodeReport) -> io::Result<()> {
         writeln!(out, "not here, or not captured: {}", absent.join(", "))?;
     }
     out.flush()
-}
-
-/// Summarises whether any data source exists on the node, and whether any could be read.
-struct FamilySummary {
-    anything_there: bool,
-    anything_known: bool,
-}
-
-impl FamilySummary {
-    fn from_report(report: &NodeReport) -> Self {
-        let mut summary = Self {
-            anything_there: false,
-            anything_known: false,
-        };
-        for (_, read_state) in report.read_states() {
-            summary.anything_there |= !read_state.is_absent();
-            summary.anything_known |= read_state.known;
-        }
-        summary
-    }
 }
