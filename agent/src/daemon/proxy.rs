@@ -9,10 +9,11 @@ use std::sync::Arc;
 use facts::text::error_chain;
 use proto::dial::connect;
 use rustls::ClientConfig;
-use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
+use tokio::io::copy_bidirectional;
 use tokio::net::UnixStream;
 use tokio::task::spawn_blocking;
 
+use super::socket::{error_json, write_line};
 use crate::identity::enrolled::NodeEnrolment;
 
 /// Connects root to the first address of the collector that answers.
@@ -22,7 +23,7 @@ pub(super) async fn forward_to_collector(
 ) -> io::Result<()> {
     let (addresses, tls) = match spawn_blocking(move || load_enrolment(&state_dir)).await? {
         Ok(enrolment) => enrolment,
-        Err(why) => return write_error(&mut root, &why).await,
+        Err(why) => return write_line(&mut root, error_json(&why)).await,
     };
 
     let mut failures = Vec::new();
@@ -30,19 +31,14 @@ pub(super) async fn forward_to_collector(
         match connect(address, tls.clone()).await {
             Ok(mut collector) => {
                 let answer = serde_json::json!({ "connected_to": address });
-                root.write_all(format!("{answer}\n").as_bytes()).await?;
+                write_line(&mut root, answer.to_string()).await?;
                 copy_bidirectional(&mut root, &mut collector).await?;
                 return Ok(());
             }
             Err(error) => failures.push(format!("no connection to {address}: {error}")),
         }
     }
-    write_error(&mut root, &failures.join("; ")).await
-}
-
-async fn write_error(root: &mut UnixStream, why: &str) -> io::Result<()> {
-    let answer = super::socket::error_json(why);
-    root.write_all(format!("{answer}\n").as_bytes()).await
+    write_line(&mut root, error_json(&failures.join("; "))).await
 }
 
 /// Loads the collector's addresses and this node's TLS configuration from disk.

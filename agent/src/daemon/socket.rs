@@ -202,7 +202,7 @@ async fn ask_main_loop(question: SocketQuestion, requests: &mpsc::Sender<SocketR
     error_json("the agent is stopping")
 }
 
-async fn write_line(stream: &mut UnixStream, mut line: String) -> io::Result<()> {
+pub(super) async fn write_line(stream: &mut UnixStream, mut line: String) -> io::Result<()> {
     line.push('\n');
     timeout(TIMEOUT, stream.write_all(line.as_bytes())).await?
 }

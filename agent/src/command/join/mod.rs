@@ -31,24 +31,16 @@ pub(crate) struct Args {
     #[arg(value_name = "HOST[:PORT]")]
     address: String,
     /// This node's name in corosync.conf, if it differs from the host name
-    #[arg(long, value_name = "NAME", value_parser = node_name)]
+    #[arg(long, value_name = "NAME", value_parser = |text: &str| NodeName::new(text))]
     node: Option<NodeName>,
     /// Without Proxmox VE: the cluster id that the first node printed when it joined
-    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "ID", value_parser = |text: &str| ClusterId::new(text))]
     cluster_id: Option<ClusterId>,
     /// Get a new certificate even if this node is already enrolled
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
     place: PathArgs,
-}
-
-fn node_name(text: &str) -> Result<NodeName, String> {
-    NodeName::new(text).map_err(|error| error.to_string())
-}
-
-fn cluster_id(text: &str) -> Result<ClusterId, String> {
-    ClusterId::new(text).map_err(|error| error.to_string())
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {

@@ -9,7 +9,7 @@
 
 use std::collections::HashSet;
 
-use facts::name::{IfaceName, is_guest_interface};
+use facts::name::is_guest_interface;
 use facts::network::link::Link;
 use facts::parse::{ip, net_class};
 use facts::report::reading::Reading;
@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use nix::libc::{EINVAL, ENODEV, EOPNOTSUPP};
 
 use crate::host::netlink;
-use crate::host::{Host, HostCommand, HostError, RawText};
+use crate::host::{Host, HostCommand, HostError};
 use crate::source::reading_builder::ReadingBuilder;
 
 const SYSFS: &str = "sys/class/net";
@@ -184,15 +184,11 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
         return;
     }
 
-    let mut sysfs = Sysfs {
-        host,
-        name: &link.name,
-        builder,
-    };
-    link.speed_mbps = sysfs.read_attribute("speed", net_class::speed);
-    link.duplex = sysfs.read_attribute("duplex", net_class::duplex);
+    let dir = format!("{SYSFS}/{}", link.name);
+    link.speed_mbps = read_attribute(host, builder, &dir, "speed", net_class::speed);
+    link.duplex = read_attribute(host, builder, &dir, "duplex", net_class::duplex);
     if is_nic {
-        link.driver = sysfs.read_attribute("device/uevent", net_class::driver);
+        link.driver = read_attribute(host, builder, &dir, "device/uevent", net_class::driver);
     }
 
     if link.can_hang_with_tso() && !host.is_captured() {
@@ -201,38 +197,22 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
     }
 }
 
-struct Sysfs<'a> {
-    host: &'a Host,
-    name: &'a IfaceName,
-    builder: &'a mut ReadingBuilder,
-}
-
-impl Sysfs<'_> {
-    /// Reads and parses one file in the interface's sysfs directory. Returns `None` if it has no
-    /// value.
-    fn read_attribute<T>(
-        &mut self,
-        attribute: &str,
-        parse: impl FnOnce(&str) -> Result<Parsed<Option<T>>, Unreadable>,
-    ) -> Option<T> {
-        let path = format!("{SYSFS}/{}/{attribute}", self.name);
-        let text: RawText = match self.host.read(&path) {
-            Ok(text) => text?,
-            Err(error) if means_value_unavailable(&error) => return None,
-            Err(error) => {
-                self.builder.record_error(&path, &error);
-                return None;
-            }
-        };
-
-        match parse(&text.text) {
-            Ok(parsed) => parsed.value,
-            Err(unreadable) => {
-                self.builder.record_error(&path, unreadable);
-                None
-            }
-        }
-    }
+/// Reads and parses one file in the interface's sysfs directory. Returns `None` if it has no
+/// value.
+fn read_attribute<T>(
+    host: &Host,
+    builder: &mut ReadingBuilder,
+    dir: &str,
+    attribute: &str,
+    parse: impl FnOnce(&str) -> Result<Parsed<Option<T>>, Unreadable>,
+) -> Option<T> {
+    let path = format!("{dir}/{attribute}");
+    let text = match host.read(&path) {
+        Err(error) if means_value_unavailable(&error) => return None,
+        found => builder.or_record_error(&path, found)?,
+    };
+    let parsed = parse(&text.text).map_err(|unreadable| builder.record_error(&path, unreadable));
+    parsed.ok()?.value
 }
 
 /// Matches the kernel's errors for an interface that is down, has just been removed, or whose
@@ -258,7 +238,7 @@ mod tests {
             ("nice0", "veth", Some("veth")),
             ("veth100i0", "veth", Some("veth")),
         ] {
-            let mut link = Link::named(IfaceName::new(name).unwrap());
+            let mut link = Link::named(facts::name::IfaceName::new(name).unwrap());
             link.kind = Some(kind.to_owned());
             recognise_container_nic(&mut link);
             assert_eq!(link.kind.as_deref(), expected, "{name}");

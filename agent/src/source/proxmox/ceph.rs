@@ -191,14 +191,9 @@ fn read_ceph_conf(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> 
         return None;
     }
     for path in FILES {
-        match host.read(path) {
-            Ok(Some(text)) => return Some(text),
-            Ok(None) => {}
-            Err(error) => {
-                builder.or_record_error::<()>(path, Err(error));
-                // Do not try the next path: on a live node it could hang as well.
-                return None;
-            }
+        // After an error, do not try the next path: on a live node it could hang as well.
+        if let Some(text) = builder.or_not_read(path, host.read(path)).ok()? {
+            return Some(text);
         }
     }
     None

@@ -142,13 +142,9 @@ pub(crate) fn due_in(tasks: &Tasks) -> Option<Duration> {
 /// unknown. Read errors are recorded as problems.
 fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bool> {
     let path = format!("proc/{}/stat", task.pid);
-    match host.read(&path) {
-        Ok(None) => Some(false),
-        Ok(Some(stat)) => tasks::start_ticks(&stat.text).map(|ticks| ticks == task.pid_start),
-        Err(error) => {
-            builder.record_error(&path, &error);
-            None
-        }
+    match builder.or_not_read(&path, host.read(&path)).ok()? {
+        None => Some(false),
+        Some(stat) => tasks::start_ticks(&stat.text).map(|ticks| ticks == task.pid_start),
     }
 }
 
