@@ -1,6 +1,6 @@
 //! Backoff between attempts to connect to corosync.
 
-use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 /// Initial retry interval. It is short because a stopped corosync is usually restarted soon.
@@ -20,14 +20,9 @@ impl CorosyncBackoff {
         let doublings = self.tries.saturating_sub(QUICK_TRIES).min(16);
         self.tries = self.tries.saturating_add(1);
         let delay = FIRST_DELAY.saturating_mul(1 << doublings).min(MAX_DELAY);
-        let jitter = u32::from(random_byte());
+        let jitter = u32::from(RandomState::new().hash_one(0) as u8);
         delay / 2 + delay / 2 * jitter / u32::from(u8::MAX)
     }
-}
-
-fn random_byte() -> u8 {
-    let [byte, ..] = RandomState::new().build_hasher().finish().to_ne_bytes();
-    byte
 }
 
 #[cfg(test)]

@@ -172,8 +172,10 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     ) -> Result<(), CorosyncError> {
         let mut schedule = Schedule::new(Instant::now());
         connection.reread_keys(MapPart::Configuration)?;
-        schedule.poll_all_peers(connection)?;
-        self.publish(connection, ReadPlan::everything(), schedule.began)?;
+        for peer in connection.peers() {
+            schedule.seen.insert(peer, connection.poll_peer(peer)?);
+        }
+        self.publish(connection, ReadPlan::everything(), schedule.last_read)?;
         // Process the notifications that arrived before the descriptors were registered.
         schedule.dispatch(connection, Instant::now())?;
 
@@ -222,11 +224,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         if self.events.iter().any(|event| event.token() == WAKE) {
             return Ok(WakeReason::Requested);
         }
-        if self
-            .events
-            .iter()
-            .any(|event| event.token() == NOTIFICATION)
-        {
+        if !self.events.is_empty() {
             return Ok(WakeReason::Notification);
         }
         Ok(WakeReason::Timeout)
@@ -324,7 +322,6 @@ impl ReadPlan {
 
 /// The polling schedule for one connection to corosync.
 struct Schedule {
-    began: Instant,
     next_poll: Instant,
     /// When the statistics were last due. Each poll checks whether they are due again.
     measured: Instant,
@@ -341,7 +338,6 @@ struct Schedule {
 impl Schedule {
     fn new(now: Instant) -> Self {
         Self {
-            began: now,
             next_poll: now + POLL_INTERVAL,
             measured: now,
             next_configuration: now + CONFIGURATION_EVERY,
@@ -429,13 +425,6 @@ impl Schedule {
         if now < self.settled {
             self.next_poll = self.next_poll.min(now + SETTLING_POLL_INTERVAL);
         }
-    }
-
-    fn poll_all_peers(&mut self, connection: &CorosyncConnection) -> Result<(), CorosyncError> {
-        for peer in connection.peers() {
-            self.seen.insert(peer, connection.poll_peer(peer)?);
-        }
-        Ok(())
     }
 
     /// Polls the next peers in turn and returns whether any of their links changed.
