@@ -161,9 +161,7 @@ fn silent_peer<'a>(graph: &'a Graph, peer: Peer<'_>) -> Option<&'a NodeName> {
 /// Returns the node's ports that are down although they are in use.
 fn down_ports<'a>(world: &'a World<'_>, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>> {
     let graph = &*world.graph;
-    let Some(traced) = graph.nodes.get(node.name()) else {
-        return Vec::new();
-    };
+    let traced = graph.node(node.name());
 
     let mut ports = Vec::new();
     for name in down_port_names(traced) {

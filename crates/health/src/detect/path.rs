@@ -92,10 +92,8 @@ fn select(world: &World<'_>, is_selected: impl Fn(Loss) -> bool, is_needed: bool
     let tested = &graph.tested;
     let harms_a_need = |end: &End, loss: Loss| {
         // A detour is no fault of a port, so it only matters while its storage is used.
-        let node = graph.nodes.get(&end.node);
-        let is_idle = |need: &&Need| {
-            end.scope == Scope::Own && node.is_some_and(|node| is_idle_storage(node, need))
-        };
+        let node = graph.node(&end.node);
+        let is_idle = |need: &&Need| end.scope == Scope::Own && is_idle_storage(node, need);
         !graph.needs_at(end, loss).iter().all(is_idle)
     };
 

@@ -17,10 +17,8 @@ impl Health<'_> {
     /// Returns the interfaces that some need uses, all bonds with their ports, and other ports with a
     /// link. A spare card without a cable is no element.
     pub fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
+        let traced = self.world.graph.node(name);
         let mut interfaces = BTreeSet::new();
-        let Some(traced) = self.world.graph.nodes.get(name) else {
-            return interfaces;
-        };
 
         for stack in traced.needs.iter().flat_map(Need::stacks) {
             interfaces.extend(stack.interfaces().cloned());

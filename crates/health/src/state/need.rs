@@ -8,27 +8,21 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::topology::locate::Loss;
-use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, guest_need};
+use crate::topology::{Basis, Defect, Need, Path, PathState, Stack, guest_need};
 use crate::world::need::failed_neighbour;
 
 impl Health<'_> {
     /// Returns the node's needs, with the storages in use that have no path of their own.
     pub(super) fn needs_of(&self, name: &NodeName) -> impl Iterator<Item = &Need> + use<'_> {
-        let node = self.world.graph.nodes.get(name);
-        node.into_iter().flat_map(GraphNode::needs_and_storages)
+        self.world.graph.node(name).needs_and_storages()
     }
 
     /// Judges all of a node's needs with this purpose, also one that it would only get with a guest.
     pub(super) fn purpose_status(&self, node: &FreshNode<'_>, purpose: &Purpose) -> Status {
-        let Some(traced) = self
-            .world
-            .graph
-            .nodes
-            .get(node.name())
-            .filter(|node| node.is_current)
-        else {
+        let traced = self.world.graph.node(node.name());
+        if !traced.is_current {
             return Status::unread(node, Family::Links);
-        };
+        }
 
         if traced.need(purpose).is_some() {
             let needs = traced.needs.iter().filter(|need| need.purpose == *purpose);

@@ -108,10 +108,7 @@ fn set_last_switches(graph: &mut Graph, views: &Views<'_>) {
 fn far_ends_from_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
     let mut ends = Ends::new();
     for (reporter, _) in views {
-        let Some(node) = graph.nodes.get(reporter.name()) else {
-            continue;
-        };
-        for port in node.ports.keys() {
+        for port in graph.node(reporter.name()).ports.keys() {
             if let Some(far_end) = lldp_far_end(graph, views, reporter, port) {
                 ends.push(((reporter.name().clone(), port.clone()), far_end));
             }

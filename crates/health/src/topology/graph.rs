@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use super::change::{self, Change};
 use super::directory::{Directory, GuestIndex, PeerNetwork, uses};
@@ -516,14 +516,8 @@ impl Graph {
     fn need_indices(&self, network: &PeerNetwork) -> Vec<(NodeName, usize)> {
         let mut indices = Vec::new();
         for (name, address) in &network.members {
-            let Some(node) = self.nodes.get(name) else {
-                continue;
-            };
-            let index = node
-                .needs
-                .iter()
-                .position(|need| need.purpose == network.purpose && need.address == *address);
-            if let Some(index) = index {
+            let is_it = |need: &Need| need.purpose == network.purpose && need.address == *address;
+            if let Some(index) = self.needs_of(name).iter().position(is_it) {
                 indices.push((name.clone(), index));
             }
         }
@@ -549,20 +543,23 @@ impl Graph {
         })
     }
 
+    /// Returns the part of one node. One that the graph lacks is not current, and has no needs or ports.
+    pub fn node(&self, name: &NodeName) -> &GraphNode {
+        static UNKNOWN: LazyLock<GraphNode> = LazyLock::new(GraphNode::default);
+        self.nodes.get(name).unwrap_or(&UNKNOWN)
+    }
+
     pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
-        self.nodes.get(node)?.need(purpose)
+        self.node(node).need(purpose)
     }
 
     pub fn storage(&self, node: &NodeName, id: &str) -> Option<&Need> {
-        self.nodes.get(node)?.storage(id)
+        self.node(node).storage(id)
     }
 
     /// Returns the needs of a node. Empty if the graph lacks the node.
     pub fn needs_of(&self, node: &NodeName) -> &[Need] {
-        match self.nodes.get(node) {
-            Some(node) => &node.needs,
-            None => &[],
-        }
+        &self.node(node).needs
     }
 
     /// Returns the nodes that report their interfaces now.

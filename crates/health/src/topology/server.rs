@@ -87,8 +87,7 @@ impl Topology {
 
     fn are_all_ports_down(&self, switch: &Switch) -> bool {
         switch.ports.iter().all(|(node, port)| {
-            let node = self.graph.nodes.get(node);
-            let port = node.and_then(|node| node.ports.get(port));
+            let port = self.graph.node(node).ports.get(port);
             port.is_some_and(|port| port.state == PathState::Down)
         })
     }

@@ -67,10 +67,7 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
     let mut neighbours: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         let name = fresh.name();
-        let Some(node) = topology.graph.nodes.get(name) else {
-            continue;
-        };
-        for (iface, port) in &node.ports {
+        for (iface, port) in &topology.graph.node(name).ports {
             let id = (name.clone(), iface.clone());
             let declared = site
                 .switch_of(name, iface)

@@ -636,12 +636,9 @@ impl WhatIf {
                 continue;
             }
 
-            let (is_current, needs) = match self.topology.graph.nodes.get(name) {
-                Some(node) => (node.is_current, node.needs.as_slice()),
-                None => (false, &[][..]),
-            };
-            let mut needs = needs.iter().filter(|need| counts(&need.purpose));
-            if is_current {
+            let node = self.topology.graph.node(name);
+            let mut needs = node.needs.iter().filter(|need| counts(&need.purpose));
+            if node.is_current {
                 let untraced = needs
                     .filter(|need| !has_known_ports(need))
                     .map(|need| &need.purpose);
@@ -729,8 +726,8 @@ impl WhatIf {
 
         let mut unread = Vec::new();
         for name in &self.present.names {
-            let node = self.topology.graph.nodes.get(name);
-            let is_known = node.is_some_and(|node| node.is_current && node.is_complete);
+            let node = self.topology.graph.node(name);
+            let is_known = node.is_current && node.is_complete;
             if !is_known && !self.absent.contains(name) {
                 unread.push(name);
             }

@@ -131,17 +131,13 @@ impl World<'_> {
 
     /// Whether `ifreload -a` is known to break nothing on the node, and to leave it without this defect.
     pub(crate) fn can_reload(&self, name: &NodeName, defect: Option<&Defect>) -> bool {
-        let (Some(node), Some(traced)) = (self.node(name), self.graph.nodes.get(name)) else {
-            return false;
-        };
         // The prediction is then for the pending file, which a reload does not read.
-        if node
-            .interfaces()
-            .is_none_or(|files| files.pending.is_some())
-        {
+        let files = self.node(name).and_then(|node| node.interfaces());
+        if files.is_none_or(|files| files.pending.is_some()) {
             return false;
         }
 
+        let traced = self.graph.node(name);
         let change = traced.change_by_reload.as_ref().or(traced.change.as_ref());
         change.is_some_and(|change| {
             change.harms.is_empty()

@@ -335,11 +335,7 @@ impl World<'_> {
 
     pub fn cabled_port(&self, id: &PortId) -> CabledPort {
         let (name, port) = id;
-        let traced = self
-            .graph
-            .nodes
-            .get(name)
-            .and_then(|node| node.ports.get(port));
+        let traced = self.graph.node(name).ports.get(port);
         let past = self.cluster.port_past(name, port);
         CabledPort {
             id: id.clone(),
@@ -353,8 +349,7 @@ impl World<'_> {
     /// Returns this port, or the ports below a bond, bridge or VLAN interface.
     pub fn cabled_ports_below(&self, node: &NodeName, interface: &IfaceName) -> Vec<CabledPort> {
         let mut ports = BTreeSet::new();
-        let traced = self.graph.nodes.get(node);
-        if traced.is_some_and(|traced| traced.ports.contains_key(interface)) {
+        if self.graph.node(node).ports.contains_key(interface) {
             ports.insert(interface);
         } else {
             let stacks = self.graph.needs_of(node).iter().flat_map(Need::stacks);

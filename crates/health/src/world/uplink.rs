@@ -50,11 +50,7 @@ impl World<'_> {
 
     /// Whether the port carries a network of the node itself, or a tunnel.
     pub(crate) fn carries_own_traffic(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
-        let Some(traced) = self.graph.nodes.get(node.name()) else {
-            return false;
-        };
-
-        for need in traced.needs_on(port) {
+        for need in self.graph.node(node.name()).needs_on(port) {
             let has_tunnel = need.stacks().any(|stack| stack.tunnel.is_some());
             if has_tunnel || !need.purpose.is_guest_network() {
                 return true;

@@ -53,9 +53,7 @@ impl World<'_> {
 
     /// Whether a port must have a link now. One that is in use can lead to a machine that sleeps.
     pub fn needs_link(&self, name: &NodeName, port: &IfaceName) -> bool {
-        let Some(node) = self.graph.nodes.get(name) else {
-            return false;
-        };
+        let node = self.graph.node(name);
 
         for need in node.needs_on(port) {
             if is_idle_storage(node, need) {

@@ -19,7 +19,7 @@ const PIN_NAMES: &str =
 /// Returns the problems of the NICs in use at the next boot: a lost driver or a changed name.
 pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<BootProblem> {
     let graph = node.cluster.graph(node.now);
-    let own = graph.nodes.get(node.name());
+    let own = graph.node(node.name());
     let mut cards = Vec::from_iter(&kernels.cards);
     cards.retain(|card| is_card_in_use(node, own, &card.name));
 
@@ -29,7 +29,7 @@ pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Boot
         .map(|card| &card.name)
         .collect();
     // A bond that keeps a port, or a second corosync link, brings the node back all the same.
-    let if_lost = BootForecast::fails_if(own.is_some_and(|own| is_cut_off_without(own, &lost)));
+    let if_lost = BootForecast::fails_if(is_cut_off_without(own, &lost));
 
     let mut problems = Vec::new();
     for card in &cards {
@@ -48,7 +48,7 @@ pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Boot
 
 /// Whether the NIC or a VLAN on it has a master or an address, or a traced path uses it. True if
 /// the node's interfaces are unknown.
-fn is_card_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) -> bool {
+fn is_card_in_use(node: &FreshNode<'_>, own: &GraphNode, name: &IfaceName) -> bool {
     let Some(links) = node.links() else {
         return true;
     };
@@ -59,7 +59,7 @@ fn is_card_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceNam
         let is_on_card = link.name == *name || link.link.as_ref() == Some(name);
         is_on_card && (link.master.is_some() || has_address)
     });
-    is_used || own.is_some_and(|own| own.needs_on(name).next().is_some())
+    is_used || own.needs_on(name).next().is_some()
 }
 
 /// Whether the node loses corosync, its management network or a vital need with these ports.

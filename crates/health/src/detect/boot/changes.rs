@@ -22,8 +22,7 @@ pub(super) fn fault(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fault> {
     }
 
     // Debian's ifupdown2 builds no bond at all if one of its cards is missing (machine `bond-card-gone`).
-    let planned = world.graph.nodes.get(node.name());
-    let planned = planned.and_then(|own| own.change.as_ref());
+    let planned = &world.graph.node(node.name()).change;
     for (owner, name) in planned.iter().flat_map(|it| it.missing_ports.clone()) {
         let has_booted_without = (since_boot.cards.as_ref())
             .is_some_and(|cards| cards.iter().all(|card| card.as_str() != name));

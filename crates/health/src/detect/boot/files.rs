@@ -16,9 +16,8 @@ type Reason = (Family, String);
 
 pub(super) fn fault(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fault> {
     let name = node.name();
-    let traced = world.graph.nodes.get(name);
-    let change = traced.and_then(|traced| traced.change.as_ref());
-    let missing = traced.map(harmful_missing_ports).unwrap_or_default();
+    let change = world.graph.node(name).change.as_ref();
+    let missing = harmful_missing_ports(world.graph.node(name));
 
     let mut reasons = Vec::from_iter(network_problem(node, change, missing));
     reasons.extend(package_problem(node));

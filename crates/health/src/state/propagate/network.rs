@@ -217,9 +217,7 @@ impl Health<'_> {
     /// Whether a silent node last reported these ports as down, and a corosync link that needs none
     /// of them. Something else has happened to it since.
     fn has_outlived(&self, name: &NodeName, ports: &[&IfaceName]) -> bool {
-        let Some(node) = self.world.graph.nodes.get(name) else {
-            return false;
-        };
+        let node = self.world.graph.node(name);
         let mut lost = ports.iter().map(|port| node.ports.get(*port));
         let links = node.needs.iter().filter(|need| need.is_corosync());
         let mut link_ports = links.flat_map(Need::ports);

@@ -220,8 +220,8 @@ impl Health<'_> {
         let mut needed = Vec::new();
         for outage in &fault.outages {
             if let Element::Storage(id) = storage
-                && let Some(traced) = self.world.graph.nodes.get(&outage.node)
-                && let Some(need) = traced.storage(id).filter(|need| need.is_in_use())
+                && let Some(need) = self.world.graph.storage(&outage.node, id)
+                && need.is_in_use()
             {
                 needed.push((outage, need));
             }

@@ -718,7 +718,7 @@ impl Graph {
 
     /// Whether the node's paths follow from a fresh report.
     pub fn is_current(&self, name: &NodeName) -> bool {
-        self.nodes.get(name).is_some_and(|node| node.is_current)
+        self.node(name).is_current
     }
 
     pub fn is_standby_port(&self, (node, port): &PortId) -> bool {
@@ -762,7 +762,7 @@ fn working_ports(frames: &[Probe]) -> BTreeSet<PortId> {
 /// Returns a port that takes part in frame tests now.
 fn active_test_port<'a>(graph: &Graph, testers: &Testers<'a>, id: &PortId) -> Option<&'a TestPort> {
     let (node, name) = id;
-    let state = graph.nodes.get(node)?.ports.get(name)?.state;
+    let state = graph.node(node).ports.get(name)?.state;
     let tests: &'a NetworkTests = testers.get(node)?.tests;
     let mut ports = tests.frames.as_ref()?.ports.iter();
     ports.find(|port| port.name == *name && state == PathState::Up)
