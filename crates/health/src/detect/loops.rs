@@ -109,11 +109,7 @@ fn second_uplink(world: &World<'_>, faults: &[Fault]) -> Option<LoopFault> {
                 continue;
             }
 
-            let mut stacks = world
-                .graph
-                .needs_of(node.name())
-                .iter()
-                .flat_map(Need::stacks);
+            let mut stacks = world.graph.node(node.name()).stacks();
             let (Ok(port), Ok(bridge)) = (
                 IfaceName::new(&change.subject),
                 IfaceName::new(&change.after),
@@ -380,7 +376,7 @@ fn place(world: &World<'_>, fault: LoopFault) -> Fault {
         let mut own = BTreeSet::new();
         for port in ports {
             // The switches choose the member of a bond at which a flood arrives, so all members count.
-            let mut stacks = world.graph.needs_of(name).iter().flat_map(Need::stacks);
+            let mut stacks = world.graph.node(name).stacks();
             let stack = stacks.find(|stack| is_flood && stack.has_port(port));
             let card = stack.and_then(Stack::card).unwrap_or(port);
             own.extend(world.switches_behind(&(name.clone(), card.clone())));

@@ -76,7 +76,7 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
             ports.insert((node.clone(), port.clone()));
         }
 
-        for stack in world.graph.needs_of(node).iter().flat_map(Need::stacks) {
+        for stack in world.graph.node(node).stacks() {
             if loses_frames && stack.has_port(port) {
                 ports.extend(stack.card().map(|bond| (node.clone(), bond.clone())));
             }

@@ -121,8 +121,8 @@ fn agent_card_without_corosync(world: &World<'_>, name: &NodeName) -> Option<Ifa
     let node = world.graph.nodes.get(name)?;
     let agent = node.need(&Purpose::Collector)?.only_stack()?;
 
-    for need in &node.needs {
-        if need.is_corosync() && need.stacks().any(|stack| stack.shares_a_port_with(agent)) {
+    for need in node.corosync_links() {
+        if need.stacks().any(|stack| stack.shares_a_port_with(agent)) {
             return None;
         }
     }

@@ -9,7 +9,7 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
+use crate::topology::{Defect, PathState, PortGrouping, Stack, is_port};
 use crate::world::port;
 use crate::world::{Bond, linux_bond_of};
 
@@ -20,7 +20,7 @@ impl Health<'_> {
         let traced = self.world.graph.node(name);
         let mut interfaces = BTreeSet::new();
 
-        for stack in traced.needs.iter().flat_map(Need::stacks) {
+        for stack in traced.stacks() {
             interfaces.extend(stack.interfaces().cloned());
         }
         let last = self.world.cluster.last_facts(name);

@@ -372,7 +372,8 @@ pub(super) fn compare(
         .iter()
         .filter(|harm| breaks_corosync_link(harm))
         .count();
-    if broken_links >= comparison.count_usable_corosync_links() {
+    let is_usable = |link: &&Need| graph.state(name, link) != PathState::Down;
+    if broken_links >= node.corosync_links().filter(is_usable).count() {
         for harm in &mut harms {
             harm.is_fatal |= breaks_corosync_link(harm);
         }
@@ -462,15 +463,6 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn count_usable_corosync_links(&self) -> usize {
-        self.node
-            .needs
-            .iter()
-            .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
-            .filter(|need| self.graph.state(self.name, need) != PathState::Down)
-            .count()
-    }
-
     /// Returns the traced paths with ports that other nodes have for the same purpose.
     fn peer_paths(&self, purpose: &Purpose) -> impl Iterator<Item = (&GraphNode, &Path)> {
         self.graph

@@ -640,7 +640,7 @@ impl<'a> Local<'a> {
             return false;
         };
 
-        for stack in peer.needs.iter().flat_map(Need::stacks) {
+        for stack in peer.stacks() {
             if stack.is_bridged()
                 && stack
                     .ports

@@ -17,7 +17,7 @@ use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::network::interfaces::Configuration;
 use facts::network::link::Link;
 use facts::network::planned::{Planned, Running, plan};
-use facts::network::stack::{is_port, is_veth, port_state};
+use facts::network::stack::{StackPort, is_port, is_veth, port_state};
 use facts::network::view::NodeView;
 use facts::proxmox::ceph::Ceph;
 use facts::proxmox::packages::Packages;
@@ -132,6 +132,21 @@ impl GraphNode {
         let storages = self.storages.iter();
         let local = storages.filter(|need| need.is_in_use() && self.need(&need.purpose).is_none());
         self.needs.iter().chain(local)
+    }
+
+    pub(crate) fn corosync_links(&self) -> impl Iterator<Item = &Need> + Clone {
+        self.needs.iter().filter(|need| need.is_corosync())
+    }
+
+    /// Returns the stacks of all traced paths.
+    pub(crate) fn stacks(&self) -> impl Iterator<Item = &Stack> {
+        self.needs.iter().flat_map(Need::stacks)
+    }
+
+    /// Returns the ports that a bond or bridge combines.
+    pub(crate) fn ports_of(&self, card: &IfaceName) -> impl Iterator<Item = &StackPort> {
+        let stacks = self.stacks().filter(move |it| it.card() == Some(card));
+        stacks.flat_map(|stack| &stack.ports)
     }
 
     /// Returns the needs with a traced path over this port.

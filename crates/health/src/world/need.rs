@@ -150,11 +150,7 @@ impl World<'_> {
 
     /// Whether all of a node's corosync links stop while this interface does.
     pub(crate) fn carries_all_corosync(&self, node: &NodeName, interface: &IfaceName) -> bool {
-        let mut links = self
-            .graph
-            .needs_of(node)
-            .iter()
-            .filter(|need| need.is_corosync());
+        let mut links = self.graph.node(node).corosync_links();
         links.clone().next().is_some() && links.all(|link| link.uses(interface))
     }
 }

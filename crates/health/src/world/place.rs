@@ -12,7 +12,7 @@ use facts::name::{IfaceName, NodeName, VlanId};
 use crate::element::Element;
 use crate::topology::locate::{Loss, Split};
 use crate::topology::tested::{End, Scope};
-use crate::topology::{Need, PortId, SwitchId, SwitchOf};
+use crate::topology::{PortId, SwitchId, SwitchOf};
 use crate::world::World;
 
 /// Where some probes fail.
@@ -286,7 +286,7 @@ impl World<'_> {
 
     /// Returns this port, or a member of this bond, if its cable leads straight to `peer`.
     fn port_cabled_to(&self, (node, name): &PortId, peer: &NodeName) -> Option<&IfaceName> {
-        for stack in self.graph.needs_of(node).iter().flat_map(Need::stacks) {
+        for stack in self.graph.node(node).stacks() {
             for port in &stack.ports {
                 let is_named = port.name == *name || stack.card() == Some(name);
                 if is_named && port.peer.as_ref() == Some(peer) {
@@ -299,17 +299,13 @@ impl World<'_> {
 
     /// Returns the known switches of a port, or of all members of a bond.
     pub(crate) fn switches_behind(&self, (node, name): &PortId) -> BTreeSet<Element> {
-        let mut ports = BTreeSet::from([name]);
-        for stack in self.graph.needs_of(node).iter().flat_map(Need::stacks) {
-            if stack.card() == Some(name) {
-                ports.extend(stack.ports.iter().map(|port| &port.name));
-            }
+        let members = self.graph.node(node).ports_of(name).map(|port| &port.name);
+        let mut switches = BTreeSet::new();
+        for port in members.chain([name]) {
+            let switch = self.switch_name(&(node.clone(), port.clone()));
+            switches.extend(switch.map(|name| Element::Switch(name.to_owned())));
         }
-
-        let names = ports
-            .into_iter()
-            .filter_map(|port| self.switch_name(&(node.clone(), port.clone())));
-        names.map(|name| Element::Switch(name.to_owned())).collect()
+        switches
     }
 
     /// Returns the name of a port's switch. A port that hears nothing, or whose node is silent, is still
@@ -352,7 +348,7 @@ impl World<'_> {
         if self.graph.node(node).ports.contains_key(interface) {
             ports.insert(interface);
         } else {
-            let stacks = self.graph.needs_of(node).iter().flat_map(Need::stacks);
+            let stacks = self.graph.node(node).stacks();
             for stack in stacks.filter(|stack| stack.uses(interface)) {
                 ports.extend(stack.ports.iter().map(|port| &port.name));
             }

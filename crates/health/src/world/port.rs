@@ -103,9 +103,7 @@ pub(crate) fn has_congestion(world: &World<'_>, place: &Place) -> bool {
             continue;
         };
 
-        let stacks = world.graph.needs_of(&name).iter().flat_map(Need::stacks);
-        let of_bond = stacks.filter(|stack| stack.card() == Some(&interface));
-        let mut members = of_bond.flat_map(|stack| &stack.ports);
+        let mut members = world.graph.node(&name).ports_of(&interface);
         if is_congested(node, &interface) || members.any(|port| is_congested(node, &port.name)) {
             return true;
         }

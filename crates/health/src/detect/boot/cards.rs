@@ -64,18 +64,14 @@ fn is_card_in_use(node: &FreshNode<'_>, own: &GraphNode, name: &IfaceName) -> bo
 
 /// Whether the node loses corosync, its management network or a vital need with these ports.
 fn is_cut_off_without(node: &GraphNode, lost: &[&IfaceName]) -> bool {
-    let mut rings = Vec::new();
     for need in &node.needs {
-        if need.is_corosync() {
-            rings.push(need);
-        }
-
         let is_vital = need.is_vital() || need.purpose == Purpose::Management;
         if is_vital && loses_all_ports(need, lost) {
             return true;
         }
     }
-    !rings.is_empty() && rings.iter().all(|ring| loses_all_ports(ring, lost))
+    let mut rings = node.corosync_links();
+    rings.clone().next().is_some() && rings.all(|ring| loses_all_ports(ring, lost))
 }
 
 fn loses_all_ports(need: &Need, lost: &[&IfaceName]) -> bool {

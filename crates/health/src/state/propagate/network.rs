@@ -219,8 +219,7 @@ impl Health<'_> {
     fn has_outlived(&self, name: &NodeName, ports: &[&IfaceName]) -> bool {
         let node = self.world.graph.node(name);
         let mut lost = ports.iter().map(|port| node.ports.get(*port));
-        let links = node.needs.iter().filter(|need| need.is_corosync());
-        let mut link_ports = links.flat_map(Need::ports);
+        let mut link_ports = node.corosync_links().flat_map(Need::ports);
         lost.all(|port| port.is_some_and(|port| port.state == PathState::Down))
             && link_ports.any(|port| port.state == PathState::Up)
     }
@@ -408,10 +407,7 @@ impl Health<'_> {
         for need in lost {
             spread.found.effects.insert(need.on(name));
         }
-        if !kept
-            .iter()
-            .any(|need| matches!(need.purpose, Purpose::Corosync(_)))
-        {
+        if !kept.iter().any(|need| need.is_corosync()) {
             spread.found.effects.insert(Element::Node(name.clone()));
         }
     }
@@ -434,7 +430,7 @@ fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> 
     for need in graph.needs_of(name) {
         let stack = need.stacks().find(|stack| stack.top() == Some(interface));
         let Some(stack) = stack.filter(|_| !need.purpose.is_guest_network()) else {
-            keeps_a_link |= matches!(need.purpose, Purpose::Corosync(_));
+            keeps_a_link |= need.is_corosync();
             continue;
         };
 

@@ -314,7 +314,7 @@ impl Health<'_> {
         for end in place.ends.keys() {
             let mut ports = graph.tested.members(&end.port_id());
             ports.push(end.port_id());
-            for stack in graph.needs_of(&end.node).iter().flat_map(Need::stacks) {
+            for stack in graph.node(&end.node).stacks() {
                 if stack.has_port(&end.port) && !graph.is_standby_port(&end.port_id()) {
                     ports.extend(stack.card().map(|bond| (end.node.clone(), bond.clone())));
                 }
@@ -333,7 +333,7 @@ impl Health<'_> {
                 continue;
             }
 
-            let stacks = graph.needs_of(&end.node).iter().flat_map(Need::stacks);
+            let stacks = graph.node(&end.node).stacks();
             for stack in stacks.filter(|stack| stack.uses(&end.port)) {
                 for port in &stack.ports {
                     troubled.insert(Element::Iface(end.node.clone(), port.name.clone()));
@@ -371,21 +371,12 @@ impl Health<'_> {
     /// Returns the silent nodes whose corosync links all ran through this switch.
     fn silent_nodes_behind(&self, switch: Option<&String>) -> Vec<Element> {
         let mut nodes = Vec::new();
-        for (name, node) in self
-            .world
-            .graph
-            .nodes
-            .iter()
-            .filter(|(_, node)| !node.is_current)
-        {
-            let links = node
-                .needs
-                .iter()
-                .filter(|need| matches!(need.purpose, Purpose::Corosync(_)));
-            let ports = links.flat_map(Need::ports).filter(|port| !port.is_standby);
+        for (name, node) in &self.world.graph.nodes {
+            let ports = node.corosync_links().flat_map(Need::ports);
+            let ports = ports.filter(|port| !port.is_standby);
             let switches =
                 BTreeSet::from_iter(ports.map(|port| self.world.last_switch(name, &port.name)));
-            if switch.is_some() && switches == BTreeSet::from([switch]) {
+            if !node.is_current && switch.is_some() && switches == BTreeSet::from([switch]) {
                 nodes.push(Element::Node(name.clone()));
             }
         }

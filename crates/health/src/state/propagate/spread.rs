@@ -346,7 +346,7 @@ impl Health<'_> {
             return;
         };
 
-        let rings = self.needs_of(name).filter(|need| need.is_corosync());
+        let rings = self.world.graph.node(name).corosync_links();
         let (own, others): (Vec<_>, Vec<_>) =
             rings.partition(|ring| spread.lost_needs.contains(&(name, ring)));
         let is_cut = |ring: &&Need| self.world.graph.state(name, ring) == PathState::Down;
@@ -355,10 +355,7 @@ impl Health<'_> {
         }
 
         let last_cut = |rings: &[&'h Need]| {
-            let ports = rings
-                .iter()
-                .flat_map(|ring| ring.stacks())
-                .flat_map(|stack| &stack.ports);
+            let ports = rings.iter().flat_map(|ring| ring.ports());
             ports
                 .map(|port| {
                     (
@@ -415,7 +412,7 @@ impl Health<'_> {
         }
 
         let graph = &self.world.graph;
-        let mut rings = self.needs_of(name).filter(|need| need.is_corosync());
+        let mut rings = graph.node(name).corosync_links();
         let keeps_a_ring =
             rings.any(|ring| graph.state_after(name, ring, &failures) == PathState::Up);
         for effect in graph.evaluate(&failures) {

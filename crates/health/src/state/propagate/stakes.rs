@@ -194,7 +194,7 @@ impl Health<'_> {
 
             // Corosync needs seconds to notice that a node has lost its last link. One that only
             // stumbles holds up the token for everybody.
-            let mut links = Vec::from_iter(self.needs_of(name).filter(|need| need.is_corosync()));
+            let mut links = Vec::from_iter(self.world.graph.node(name).corosync_links());
             links.retain(|link| self.world.graph.state(name, link) != PathState::Down);
             let has_spare = links.iter().any(|link| !needs.contains(&(name, *link)));
             if links.is_empty() {

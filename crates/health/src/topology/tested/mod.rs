@@ -713,7 +713,7 @@ impl Graph {
         interface: &'g IfaceName,
     ) -> impl Iterator<Item = &'g Need> + use<'g> {
         let needs = self.needs_of(node).iter();
-        needs.filter(move |need| need.stacks().any(|stack| stack.uses(interface)))
+        needs.filter(move |need| need.uses(interface))
     }
 
     /// Whether the node's paths follow from a fresh report.
@@ -722,8 +722,7 @@ impl Graph {
     }
 
     pub fn is_standby_port(&self, (node, port): &PortId) -> bool {
-        let needs = self.needs_of(node).iter();
-        let mut ports = needs.flat_map(Need::stacks).flat_map(|stack| &stack.ports);
+        let mut ports = self.node(node).stacks().flat_map(|stack| &stack.ports);
         ports.any(|own| own.name == *port && own.is_standby)
     }
 }
