@@ -101,8 +101,10 @@ impl Cluster {
         self.nodes.get(name).map_or(&NONE, |node| &node.seen)
     }
 
-    pub fn port_past(&self, node: &NodeName, port: &IfaceName) -> Option<&PortPast> {
-        self.nodes.get(node)?.past.ports.get(port)
+    /// Returns the history of a node. It is empty if the node is not known.
+    pub fn past(&self, name: &NodeName) -> &NodePast {
+        static NONE: LazyLock<NodePast> = LazyLock::new(NodePast::default);
+        self.nodes.get(name).map_or(&NONE, |node| &node.past)
     }
 
     /// Builds a cluster from one node's report, for use on that node.
@@ -233,8 +235,8 @@ pub struct FreshNode<'a> {
 }
 
 impl<'a> FreshNode<'a> {
-    pub fn port_past(&self, port: &IfaceName) -> Option<&'a PortPast> {
-        self.node.past.ports.get(port)
+    pub fn port_past(&self, port: &IfaceName) -> &'a PortPast {
+        self.node.past.port(port)
     }
 
     /// Returns the age of one of the node's journal lines, by the node's own clock. It is negative

@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::num::NonZeroU64;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -581,6 +581,12 @@ impl Remaining {
 }
 
 impl NodePast {
+    /// Returns the history of a port. It is empty if the port was never seen.
+    pub fn port(&self, name: &IfaceName) -> &PortPast {
+        static NONE: LazyLock<PortPast> = LazyLock::new(PortPast::default);
+        self.ports.get(name).unwrap_or(&NONE)
+    }
+
     /// Whether the node regained quorum or pmxcfs within the last `window_ms`. A node that booted or
     /// was silent may have lost either unseen.
     pub fn has_returned_within(&self, window_ms: u64, now: Now) -> bool {

@@ -78,9 +78,8 @@ fn intruder(
         // A floating address moves between the nodes on purpose.
         foreign.retain(|mac| !nodes.values().any(|other| has_mac(other, mac)));
         // A bridge without a fixed hardware address borrows that of a port, also of a guest's port.
-        if let Some(past) = node.past.ports.get(&home.name) {
-            foreign.retain(|mac| !past.had_mac(mac, FORMER_MAC_MS, world.now));
-        }
+        let past = node.past.port(&home.name);
+        foreign.retain(|mac| !past.had_mac(mac, FORMER_MAC_MS, world.now));
     } else {
         foreign.retain(|mac| !has_mac(node, mac));
     }

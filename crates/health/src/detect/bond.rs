@@ -261,9 +261,9 @@ fn lacp_wait(node: &FreshNode<'_>, port: &BondPort) -> LacpWait {
     // A link stays new until a fault of it would have been confirmed.
     let new_for_ms = LacpWait::ThreeFrames.ms() + 3_000;
     let has_booted = node.node.past.boots.within(new_for_ms, node.now) > 0;
-    let has_lost_partner = node.port_past(&port.name).is_some_and(|past| {
-        past.lacp_partner.is_some() && !node.now.is_within(past.got_carrier_ms, new_for_ms)
-    });
+    let past = node.port_past(&port.name);
+    let has_lost_partner =
+        past.lacp_partner.is_some() && !node.now.is_within(past.got_carrier_ms, new_for_ms);
 
     if has_lost_partner && !has_booted {
         return LacpWait::Over;

@@ -66,7 +66,7 @@ impl DownPort<'_> {
 
     fn was_seen_losing_link(&self) -> bool {
         let past = self.node.port_past(&self.link.name);
-        past.is_some_and(|past| past.lost_carrier_ms.is_some())
+        past.lost_carrier_ms.is_some()
     }
 }
 
@@ -231,8 +231,7 @@ pub(super) fn relay_node(node: &GraphNode) -> Option<&NodeName> {
 
 /// Whether a routing daemon has used this port before, as in a routed mesh.
 pub(super) fn was_routed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let past = node.port_past(port);
-    past.is_some_and(|past| past.routed_ms.is_some())
+    node.port_past(port).routed_ms.is_some()
 }
 
 /// Returns the node that the port's cable leads to, as observed or as its paths suggest.

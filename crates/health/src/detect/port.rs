@@ -84,14 +84,12 @@ pub(super) fn link_fault(
             let bond = node.node.past.bonds.get(name);
             bond.and_then(|bond| bond.active_changes.latest_ms())
         }
-        LinkFault::Flaps { .. } => port.and_then(|port| {
+        LinkFault::Flaps { .. } => {
             let counted_ms = port.carrier_changes.rose_at_ms();
             port.carrier.latest_ms().max(Some(counted_ms))
-        }),
-        LinkFault::Errors(_) => {
-            port.map(|it| it.damaged.rose_at_ms().max(it.tx_errors.rose_at_ms()))
         }
-        LinkFault::Overflows { .. } => port.and_then(|it| Some(it.overflows.back()?.at_ms)),
+        LinkFault::Errors(_) => Some(port.damaged.rose_at_ms().max(port.tx_errors.rose_at_ms())),
+        LinkFault::Overflows { .. } => port.overflows.back().map(|sample| sample.at_ms),
         LinkFault::Slow {
             usual_mbps, than, ..
         } => {
@@ -149,7 +147,7 @@ fn frame_loss(node: &FreshNode<'_>, link: &Link, thresholds: &Thresholds) -> Opt
         return Some(LinkFault::HalfDuplex);
     }
 
-    let past = node.port_past(&link.name)?;
+    let past = node.node.past.ports.get(&link.name)?;
     let limit = u64::from(thresholds.port_errors);
     let mut are_rare = true;
     for (errors, frames) in [
@@ -190,7 +188,7 @@ pub(super) fn flaps(
     name: &IfaceName,
     thresholds: &Thresholds,
 ) -> Option<Rate> {
-    let past = node.port_past(name)?;
+    let past = node.node.past.ports.get(name)?;
     let window_ms = FLAP_WINDOW_MS;
     let limit = u64::from(thresholds.flaps);
 
@@ -217,7 +215,7 @@ fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
         return None;
     }
 
-    let usual_mbps = node.port_past(&link.name)?.best_speed_mbps?;
+    let usual_mbps = node.port_past(&link.name).best_speed_mbps?;
     LinkFault::slow(link.speed_mbps?, usual_mbps, Than::Before)
 }
 

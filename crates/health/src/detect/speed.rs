@@ -34,10 +34,8 @@ pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
         unknown_nodes += usize::from(node.seen.links().is_none());
 
         for link in node.seen.known_links().iter().filter(|link| is_nic(link)) {
-            let past = node.past.ports.get(&link.name);
-            let best = link
-                .speed_mbps
-                .max(past.and_then(|past| past.best_speed_mbps));
+            let past = node.past.port(&link.name);
+            let best = link.speed_mbps.max(past.best_speed_mbps);
             if let (Some(best_mbps), Some(driver)) = (best, &link.driver)
                 && world.is_in_use(node, &link.name)
             {

@@ -96,9 +96,8 @@ fn set_last_switches(graph: &mut Graph, views: &Views<'_>) {
             continue;
         };
         for (name, port) in &mut node.ports {
-            if let Some(past) = reporter.node.past.ports.get(name)
-                && past.expects_lldp()
-            {
+            let past = reporter.node.past.port(name);
+            if past.expects_lldp() {
                 port.last_switch = past.chassis.as_ref().map(|chassis| chassis.id.clone());
             }
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Failures, PathState, Site, Switch, SwitchBasis, SwitchId, SwitchOf, Topology};
 use crate::cluster::{Cluster, PortOutage, ServerReply};
 use crate::element::purpose::Purpose;
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 
 /// A machine outside the cluster that a path leads to, or through.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -172,7 +172,7 @@ impl<'a> SwitchOutage<'a> {
 
         let mut ports = Vec::new();
         for (node, port) in &switch.ports {
-            ports.push((node, port_outage(cluster, node, port)?));
+            ports.push((node, cluster.past(node).outages.get(port)?));
         }
         let from_ms = ports.iter().map(|(_, outage)| outage.from_ms).max()?;
         Some(Self {
@@ -209,22 +209,15 @@ impl<'a> SwitchOutage<'a> {
 
     /// Whether one of the node's ports towards the server has kept its link since before the tests.
     fn had_other_port(&self, topology: &Topology, name: &NodeName, address: IpAddr) -> bool {
+        let outages = &self.cluster.past(name).outages;
         let needs = topology.graph.needs_of(name).iter();
         needs
             .flat_map(|need| &need.paths)
             .filter(|path| path.servers.contains(&address))
             .flat_map(|path| &path.stack.ports)
-            .any(|port| match port_outage(self.cluster, name, &port.name) {
+            .any(|port| match outages.get(&port.name) {
                 Some(outage) => outage.until_ms.is_some_and(|ms| ms < self.settled_ms),
                 None => port.state == PathState::Up,
             })
     }
-}
-
-fn port_outage<'a>(
-    cluster: &'a Cluster,
-    node: &NodeName,
-    port: &IfaceName,
-) -> Option<&'a PortOutage> {
-    cluster.nodes.get(node)?.past.outages.get(port)
 }

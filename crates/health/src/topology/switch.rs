@@ -173,12 +173,12 @@ pub(crate) fn chassis(
         return Some(chassis);
     }
 
-    let has_lost_carrier = fresh.port_past(iface)?.lost_carrier_ms.is_some();
+    let has_lost_carrier = fresh.port_past(iface).lost_carrier_ms.is_some();
     last_chassis(fresh, iface).filter(|_| has_lost_carrier)
 }
 
 fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Option<String>)> {
-    let chassis = fresh.port_past(iface)?.chassis.clone()?;
+    let chassis = fresh.port_past(iface).chassis.clone()?;
     Some((chassis.id, chassis.name))
 }
 
@@ -192,6 +192,6 @@ fn lacp_system_id(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
         return Some(partner.to_string());
     }
 
-    let past = fresh.port_past(iface)?;
+    let past = fresh.port_past(iface);
     past.lacp_partner.as_ref().map(ToString::to_string)
 }

@@ -183,27 +183,17 @@ impl World<'_> {
     /// Whether a node has booted, or got its quorum or a port of Ceph back, within `window_ms`. Ceph
     /// recovers more slowly than that outage's problem ends.
     pub fn has_returned_to_ceph(&self, name: &NodeName, window_ms: u64) -> bool {
-        let Some(node) = self.cluster.nodes.get(name) else {
-            return false;
-        };
-        if node.past.boots.within(window_ms, self.now) > 0
-            || self.now.is_within(node.past.regained_quorum_ms, window_ms)
+        let (past, now) = (self.cluster.past(name), self.now);
+        if past.boots.within(window_ms, now) > 0
+            || now.is_within(past.regained_quorum_ms, window_ms)
         {
             return true;
         }
 
         for purpose in [Purpose::CephPublic, Purpose::CephCluster] {
-            let stacks = self
-                .graph
-                .need(name, &purpose)
-                .into_iter()
-                .flat_map(Need::stacks);
-            for port in stacks.flat_map(|stack| &stack.ports) {
-                let past = node.past.ports.get(&port.name);
-                if self
-                    .now
-                    .is_within(past.and_then(|past| past.got_carrier_ms), window_ms)
-                {
+            let need = self.graph.need(name, &purpose);
+            for port in need.into_iter().flat_map(Need::ports) {
+                if now.is_within(past.port(&port.name).got_carrier_ms, window_ms) {
                     return true;
                 }
             }

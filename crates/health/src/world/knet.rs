@@ -218,11 +218,9 @@ pub fn unexplained_changes(
 ) -> usize {
     let mut restarts = 0;
     for name in [node.name(), peer] {
-        let Some(end) = node.cluster.nodes.get(name) else {
-            continue;
-        };
-        restarts += end.past.boots.within(window_ms, node.now);
-        restarts += end.past.corosync_restarts.within(window_ms, node.now);
+        let past = node.cluster.past(name);
+        restarts += past.boots.within(window_ms, node.now);
+        restarts += past.corosync_restarts.within(window_ms, node.now);
     }
 
     changes

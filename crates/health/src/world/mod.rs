@@ -161,7 +161,7 @@ impl<'a> World<'a> {
             return Some(&declared.name);
         }
 
-        let past = self.cluster.port_past(node, port)?;
+        let past = self.cluster.past(node).port(port);
         Some(&past.chassis.as_ref()?.id)
     }
 }

@@ -321,7 +321,7 @@ impl World<'_> {
             return Some(&declared.name);
         }
 
-        let past = self.cluster.port_past(node, port)?;
+        let past = self.cluster.past(node).port(port);
         let chassis = past.chassis.as_ref().filter(|_| past.expects_lldp())?;
         match topology.switches.get(&SwitchId(chassis.id.clone())) {
             Some(switch) => Some(&switch.label),
@@ -332,13 +332,13 @@ impl World<'_> {
     pub fn cabled_port(&self, id: &PortId) -> CabledPort {
         let (name, port) = id;
         let traced = self.graph.node(name).ports.get(port);
-        let past = self.cluster.port_past(name, port);
+        let chassis = self.cluster.past(name).port(port).chassis.as_ref();
         CabledPort {
             id: id.clone(),
             is_standby: self.graph.is_standby_port(id),
             peer: traced.and_then(|port| port.far_end.node()).cloned(),
             switch: self.switch_name(id).map(str::to_owned),
-            switch_port: past.and_then(|past| past.chassis.as_ref()?.port.clone()),
+            switch_port: chassis.and_then(|chassis| chassis.port.clone()),
         }
     }
 

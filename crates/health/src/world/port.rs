@@ -87,12 +87,12 @@ impl FloodWitnesses {
 
 fn port_with_high_surplus<'a>(node: &Node, need: &'a Need) -> Option<(&'a IfaceName, u64)> {
     let mut ports = need.ports();
-    ports.find_map(|port| Some((&port.name, node.past.ports.get(&port.name)?.surplus.high?)))
+    ports.find_map(|port| Some((&port.name, node.past.port(&port.name).surplus.high?)))
 }
 
 /// Whether traffic fills the port or has just done so.
 pub fn is_congested(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let congested_ms = node.port_past(port).and_then(|past| past.congested_ms);
+    let congested_ms = node.port_past(port).congested_ms;
     node.now.is_within(congested_ms, CONGESTION_LINGERS_MS)
 }
 

@@ -23,11 +23,7 @@ impl World<'_> {
         let top = linux_bond_of(links, link).unwrap_or(link);
 
         // A link that is lost takes its routes and its leased address with it.
-        let was_routed = node
-            .past
-            .ports
-            .get(&top.name)
-            .is_some_and(|past| past.routed_ms.is_some());
+        let was_routed = node.past.port(&top.name).routed_ms.is_some();
         has_user(top, links)
             || was_routed
             || self.graph.needs_through(&node.name, name).next().is_some()

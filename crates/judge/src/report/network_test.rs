@@ -111,7 +111,7 @@ fn has_settled_link(node: &FreshNode<'_>, port: &IfaceName) -> bool {
         return false;
     }
 
-    let up_ms = node.port_past(port).and_then(|past| past.got_carrier_ms);
+    let up_ms = node.port_past(port).got_carrier_ms;
     up_ms.is_none_or(|ms| node.now.mono_ms >= ms.saturating_add(LINK_SETTLES_MS))
 }
 

@@ -73,12 +73,10 @@ impl Health<'_> {
         };
 
         for port in fault.ports().into_iter().chain([interface]) {
-            if let Some(past) = self.world.cluster.port_past(node, port)
-                && past.chassis.as_ref().is_some_and(|it| it.port.is_some())
-            {
-                found
-                    .remembered
-                    .insert((node.clone(), past.remembered_switch(port)));
+            let past = self.world.cluster.past(node).port(port);
+            if past.chassis.as_ref().is_some_and(|it| it.port.is_some()) {
+                let switch = past.remembered_switch(port);
+                found.remembered.insert((node.clone(), switch));
             }
         }
     }

@@ -188,8 +188,7 @@ impl Health<'_> {
                     || self.faults_on(&element).any(|(other, _)| other == fault)
             };
 
-            let node = self.world.cluster.nodes.get(name);
-            for change in node.iter().flat_map(|node| &node.past.changes) {
+            for change in &self.world.cluster.past(name).changes {
                 let changed = change.interface();
                 let uses_it = |need: &&Need| changed.as_ref().is_some_and(|it| need.uses(it));
                 let users = Vec::from_iter(self.needs_of(name).filter(uses_it));

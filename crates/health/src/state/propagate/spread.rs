@@ -356,15 +356,8 @@ impl Health<'_> {
 
         let last_cut = |rings: &[&'h Need]| {
             let ports = rings.iter().flat_map(|ring| ring.ports());
-            ports
-                .map(|port| {
-                    (
-                        node.port_past(&port.name)
-                            .and_then(|past| past.lost_carrier_ms),
-                        &port.name,
-                    )
-                })
-                .max()
+            let cuts = ports.map(|port| (node.port_past(&port.name).lost_carrier_ms, &port.name));
+            cuts.max()
         };
         if last_cut(&others) > last_cut(&own) {
             return;

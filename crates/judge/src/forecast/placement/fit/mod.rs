@@ -618,7 +618,7 @@ impl Fit<'_> {
 fn keeps_dropping(node: &FreshNode<'_>, need: &Need) -> bool {
     !need.paths.is_empty()
         && need.stacks().all(|stack| {
-            let past = stack.card().and_then(|card| node.port_past(card));
+            let past = stack.card().map(|card| node.port_past(card));
             past.is_some_and(|past| past.keeps_dropping(node.now))
         })
 }
