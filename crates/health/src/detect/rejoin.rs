@@ -139,13 +139,10 @@ struct RunningConfig<'a> {
 }
 
 impl<'a> RunningConfig<'a> {
-    fn new(nodes: &[FreshNode<'a>]) -> Self {
+    fn new(nodes: &'a [FreshNode<'a>]) -> Self {
         let mut running = Self::default();
-        let quorate = witness::quorate(nodes);
-        for node in nodes {
-            if witness::is_among(node, &quorate) {
-                running.add_witness(node, nodes);
-            }
+        for node in witness::quorate(nodes) {
+            running.add_witness(node, nodes);
         }
         running
     }

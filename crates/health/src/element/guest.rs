@@ -5,6 +5,7 @@ use std::fmt;
 
 use facts::name::{NodeName, first_few};
 use facts::proxmox::guests::GuestKind;
+use facts::text::truncated;
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
@@ -61,16 +62,8 @@ impl Guest {
 /// Shortens a guest's name and replaces unusual characters with `?`. Its owner chooses the name,
 /// which must not pass for markup, a command or our own words.
 fn sanitized_name(name: &str) -> String {
-    let mut harmless = String::new();
-    for letter in name.chars().take(MAX_NAME_CHARS) {
-        let is_allowed = letter.is_ascii_alphanumeric() || "-._".contains(letter);
-        harmless.push(if is_allowed { letter } else { '?' });
-    }
-
-    if name.chars().nth(MAX_NAME_CHARS).is_some() {
-        harmless.push('…');
-    }
-    harmless
+    let is_unusual = |letter: char| !letter.is_ascii_alphanumeric() && !"-._".contains(letter);
+    truncated(&name.replace(is_unusual, "?"), MAX_NAME_CHARS)
 }
 
 /// Formats the guest as `VM 402 "db"`.

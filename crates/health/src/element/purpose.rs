@@ -50,9 +50,10 @@ impl Purpose {
         matches!(self, Self::Guests { .. } | Self::ZoneExit(_))
     }
 
-    fn guest_vlan(&self) -> Option<u16> {
+    /// Returns the bridge and the tag of a tagged guest network.
+    fn guest_vlan(&self) -> Option<(&IfaceName, u16)> {
         match self {
-            Self::Guests { vlan, .. } => *vlan,
+            Self::Guests { bridge, vlan } => Some((bridge, (*vlan)?)),
             _ => None,
         }
     }
@@ -102,33 +103,22 @@ pub fn names<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String>
     let mut purposes: Vec<&Purpose> = purposes.into_iter().collect();
     purposes.dedup();
 
+    let share_a_bridge = |one: &&Purpose, next: &&Purpose| {
+        let both = one.guest_vlan().zip(next.guest_vlan());
+        both.is_some_and(|((bridge, _), (other, _))| bridge == other)
+    };
+
     let mut names = Vec::new();
-    for run in purposes.chunk_by(|purpose, next| are_vlans_of_one_bridge(purpose, next)) {
+    for run in purposes.chunk_by(share_a_bridge) {
         match run {
             [Purpose::Guests { bridge, .. }, _, ..] => {
-                let vlans = list::listed(run.iter().filter_map(|purpose| purpose.guest_vlan()));
+                let vlans = list::listed(run.iter().filter_map(|it| Some(it.guest_vlan()?.1)));
                 names.push(format!("guest VLANs {vlans} on {bridge}"));
             }
             _ => names.extend(run.iter().map(|purpose| purpose.to_string())),
         }
     }
     names
-}
-
-fn are_vlans_of_one_bridge(purpose: &Purpose, other: &Purpose) -> bool {
-    match (purpose, other) {
-        (
-            Purpose::Guests {
-                bridge,
-                vlan: Some(_),
-            },
-            Purpose::Guests {
-                bridge: other_bridge,
-                vlan: Some(_),
-            },
-        ) => bridge == other_bridge,
-        _ => false,
-    }
 }
 
 /// Lists the first few purposes, and counts the rest.

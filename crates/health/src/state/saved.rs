@@ -58,11 +58,9 @@ impl Health<'_> {
             }
         }
 
-        elements.extend(
-            self.guests_of(name)
-                .iter()
-                .map(|guest| Element::Guest(guest.id)),
-        );
+        for guest in self.guests_of(name) {
+            elements.insert(Element::Guest(guest.id));
+        }
         for (id, service) in node.ha().iter().flat_map(|ha| ha.services()) {
             if service.node.as_ref() == Some(name) {
                 elements.insert(Element::Service(id.clone()));

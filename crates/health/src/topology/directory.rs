@@ -10,10 +10,11 @@ use ipnet::IpNet;
 use super::Host;
 use super::graph::Reporter;
 use crate::cluster::{FreshNode, witness};
+use crate::element::guest::guest_id;
 use crate::element::purpose::Purpose;
 use crate::topology::ha_rules::HaRules;
 use facts::name::hardware_address::HardwareAddress;
-use facts::name::{IfaceName, LinkNumber, NodeName, VlanId, guest_of_interface};
+use facts::name::{IfaceName, LinkNumber, NodeName, guest_of_interface};
 use facts::network::routes::NeighbourEntry;
 use facts::network::view::NodeView;
 use facts::proxmox::ceph::{CephNetworks, DaemonKind};
@@ -156,17 +157,13 @@ impl GuestIndex {
     }
 }
 
-/// Returns the node's own HA services that are meant to run, by the ids of their guests.
+/// Returns the HA services that are meant to run, by the ids of their guests.
 fn started_services<'r>(node: &'r Reporter<'_>) -> BTreeMap<u32, &'r str> {
-    let own = BTreeSet::from_iter(node.known_guests().map(|guest| guest.id));
-
     let mut started = BTreeMap::new();
     let resources = node.ha().and_then(|ha| ha.config.resources.as_ref());
     for resource in resources.into_iter().flatten() {
         if matches!(resource.state, None | Some(RequestedState::Started))
-            && let Some((_, id)) = resource.id.split_once(':')
-            && let Ok(id) = id.parse::<u32>()
-            && own.contains(&id)
+            && let Some(id) = guest_id(&resource.id)
         {
             started.insert(id, resource.id.as_str());
         }
@@ -247,16 +244,14 @@ pub(crate) fn cards(guest: &Guest) -> impl Iterator<Item = (&GuestNet, Purpose)>
 /// Returns the bridge and the VLAN tag of a guest's card, as a purpose.
 pub fn network_of(card: &GuestNet) -> Option<Purpose> {
     let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
-    let vlan = card.vlan.map(VlanId::get);
-    Some(Purpose::Guests { bridge, vlan })
+    Some(Purpose::guests(&bridge, card.vlan))
 }
 
 /// Returns the card's bridge with each of its [`GuestNet::trunk_vlans`].
 pub(super) fn trunk_networks(card: &GuestNet) -> impl Iterator<Item = Purpose> {
     card.trunk_vlans().filter_map(|vlan| {
         let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
-        let vlan = Some(vlan.get());
-        Some(Purpose::Guests { bridge, vlan })
+        Some(Purpose::guests(&bridge, Some(vlan)))
     })
 }
 

@@ -89,7 +89,7 @@ impl Catalog {
     /// Adds the nodes' own interfaces and their VLANs, whether a path uses them or not.
     fn add_interfaces(&mut self, world: &World<'_>) {
         for node in &world.nodes {
-            let links = node.links().into_iter().flatten();
+            let links = node.known_links().iter();
             for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
                 self.add(Element::Iface(node.name().clone(), link.name.clone()), "");
                 if let Some(vlan) = link.vlan {
@@ -120,10 +120,7 @@ impl Catalog {
     /// Adds the nodes' storages that `counts` accepts.
     fn add_storages(&mut self, world: &World<'_>, counts: fn(&StorageConfig) -> bool) {
         for node in &world.nodes {
-            let storages = node
-                .storage()
-                .and_then(|storage| storage.configured.as_ref());
-            for storage in storages.into_iter().flatten().take(MAX_STORAGES) {
+            for storage in node.known_storages().iter().take(MAX_STORAGES) {
                 if storage.is_for(node.name()) && counts(storage) {
                     self.add(Element::Storage(storage.id.clone()), "");
                 }

@@ -212,11 +212,8 @@ impl WhatIf {
                 continue;
             }
 
-            let storages = self
-                .nodes
-                .get(name)
-                .and_then(|node| node.seen.storage()?.configured.as_ref());
-            for storage in storages.into_iter().flatten() {
+            let node = self.nodes.get(name);
+            for storage in node.iter().flat_map(|node| node.seen.known_storages()) {
                 let is_hit = storage
                     .base
                     .iter()

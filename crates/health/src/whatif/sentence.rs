@@ -233,8 +233,7 @@ impl WhatIf {
     fn guest_name(&self, id: u32, group: &LossGroup<'_>) -> String {
         for name in &group.nodes {
             if let Some(node) = self.nodes.get(*name)
-                && let Some(guests) = node.seen.guests()
-                && let Some(guest) = guests.here.iter().find(|guest| guest.id == id)
+                && let Some(guest) = node.seen.known_guests().find(|guest| guest.id == id)
             {
                 return Guest::new(&node.name, guest).to_string();
             }

@@ -123,13 +123,7 @@ fn is_on_own_ceph(storage: &StorageConfig) -> bool {
 
 /// Returns the ids of the node's storages on the cluster's own Ceph.
 pub(crate) fn storages<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a String> {
-    let configured = node
-        .storage()
-        .and_then(|storage| storage.configured.as_ref());
-    let own = configured
-        .into_iter()
-        .flatten()
-        .filter(|storage| is_on_own_ceph(storage));
+    let own = node.known_storages().iter().filter(|it| is_on_own_ceph(it));
     own.map(|storage| &storage.id)
 }
 

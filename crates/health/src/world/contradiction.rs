@@ -106,11 +106,8 @@ fn unknown_names(world: &World<'_>) -> Vec<Contradiction> {
 
 fn storage_ids(cluster: &Cluster) -> BTreeSet<&str> {
     let nodes = cluster.nodes.values();
-    nodes
-        .filter_map(|node| node.seen.storage()?.configured.as_ref())
-        .flatten()
-        .map(|storage| storage.id.as_str())
-        .collect()
+    let storages = nodes.flat_map(|node| node.seen.known_storages());
+    storages.map(|storage| storage.id.as_str()).collect()
 }
 
 /// Whether no switch can be hidden behind a silent node, or behind a port in use that lacks LLDP.
@@ -224,7 +221,7 @@ fn shared_chassis_conflict(
 fn ports_declared_twice(world: &World<'_>) -> Vec<Contradiction> {
     let mut found: BTreeMap<(&str, &str), Vec<PortId>> = BTreeMap::new();
     for fresh in &world.nodes {
-        for link in fresh.links().into_iter().flatten() {
+        for link in fresh.known_links() {
             let mut names = world.site.switches_of(fresh.name(), &link.name);
             if let (Some(first), Some(other)) = (names.next(), names.next()) {
                 let port = (fresh.name().clone(), link.name.clone());

@@ -108,7 +108,7 @@ fn network_problem(
     Some((Family::Interfaces, description))
 }
 
-fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
+pub(super) fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
     let unsettled = node
         .packages()?
         .unsettled

@@ -50,7 +50,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             let kind = Kind::Boot(BootFault::Setup {
                 forecast,
                 problems,
-                is_upgrading: is_upgrading(node),
+                is_upgrading: files::package_problem(node).is_some(),
             });
             let mut fault = Fault::on_node(node.name(), kind, Family::Boot);
             if rejected.iter().any(|problem| problem.forecast == forecast) {
@@ -88,10 +88,4 @@ fn all_boot_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
         ));
     }
     problems
-}
-
-fn is_upgrading(node: &FreshNode<'_>) -> bool {
-    node.packages()
-        .and_then(|packages| packages.unsettled.as_ref())
-        .is_some_and(|unsettled| !unsettled.is_empty())
 }

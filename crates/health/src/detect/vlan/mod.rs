@@ -149,9 +149,8 @@ fn bond_without_vlan(
 /// a reboot changes no comparison.
 fn guest_tags<'a>(world: &World<'a>) -> GuestTags<'a> {
     let mut tags = GuestTags::new();
-    for guests in world.enrolled().filter_map(|node| node.seen.guests()) {
-        let configs = guests.here.iter().flat_map(|guest| &guest.config);
-        for card in configs.flat_map(|config| &config.nets) {
+    for guest in world.enrolled().flat_map(|node| node.seen.known_guests()) {
+        for card in guest.config.iter().flat_map(|config| &config.nets) {
             let Some(bridge) = &card.bridge else {
                 continue;
             };

@@ -3,7 +3,7 @@
 use super::Spread;
 use crate::element::Element;
 use crate::fault::{Kind, LinkFault, OwnFault};
-use crate::state::{Evidence, Finding, Health, Prediction};
+use crate::state::{Finding, Health, Prediction};
 use crate::words::{self, Loss, News, Words};
 
 impl Health<'_> {
@@ -42,11 +42,7 @@ impl Health<'_> {
         found.recovery = recovery;
 
         for (node, family, words) in readings {
-            found.evidence.push(Evidence {
-                node,
-                family,
-                words,
-            });
+            found = found.with_evidence(&node, family, words);
         }
         // The words describe the first reading of each node. Others are only compared with a port.
         for (node, family) in &fault.witnesses {
