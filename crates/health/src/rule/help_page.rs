@@ -3,7 +3,7 @@
 macro_rules! pages {
     ($($id:ident: $name:literal,)+) => {
         /// A page in `docs/problems`.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum HelpPage {
             $($id,)+
         }

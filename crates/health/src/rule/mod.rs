@@ -2,7 +2,6 @@
 
 mod help_page;
 
-use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
@@ -33,7 +32,8 @@ macro_rules! rules {
     };
 }
 
-#[derive(Debug)]
+/// Rules sort by their names, which are unique.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rule {
     /// The rule's name, in lower case with hyphens. Configuration files and stored problems refer
     /// to it.
@@ -84,7 +84,7 @@ pub enum Urgency {
 /// Whether planned work can suppress the alert for a finding.
 ///
 /// Planned work is a granted maintenance or an orderly shutdown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InMaintenance {
     /// The finding describes the planned work itself.
     Plan,
@@ -97,7 +97,7 @@ pub enum InMaintenance {
 }
 
 /// A handle to a declared rule. Compared and serialized by name.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleId(&'static Rule);
 
 impl RuleId {
@@ -121,26 +121,6 @@ impl Deref for RuleId {
 
     fn deref(&self) -> &Rule {
         self.0
-    }
-}
-
-impl PartialEq for RuleId {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for RuleId {}
-
-impl PartialOrd for RuleId {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for RuleId {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.name.cmp(other.name)
     }
 }
 
