@@ -110,10 +110,7 @@ pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, spread: &mut S
                 .graph
                 .storage(&guest.node, id)
                 .filter(|need| need.guests.is_empty());
-            spread
-                .found
-                .effects
-                .extend(need.map(|need| need.on(&guest.node)));
+            spread.take_down(need.map(|need| need.on(&guest.node)));
         }
     }
 }

@@ -74,7 +74,22 @@ struct Spread<'a> {
     resets: Vec<Reset>,
 }
 
-impl Spread<'_> {
+impl<'a> Spread<'a> {
+    /// Adds elements that fail with it. It explains the faults that show only at those.
+    fn take_down(&mut self, elements: impl IntoIterator<Item = Element>) {
+        self.found.effects.extend(elements);
+    }
+
+    /// Takes down a need, and leaves it without a path or a server.
+    fn lose(&mut self, node: &'a NodeName, need: &'a Need) {
+        self.take_down([need.on(node)]);
+        self.lost_needs.push((node, need));
+    }
+
+    fn suffering_needs(&self) -> Vec<(&'a NodeName, &'a Need)> {
+        [self.lost_needs.as_slice(), &self.impaired_needs].concat()
+    }
+
     fn affect<'n>(&mut self, nodes: impl IntoIterator<Item = &'n NodeName>) {
         self.found.nodes.extend(nodes.into_iter().cloned());
     }
@@ -151,19 +166,12 @@ impl Health<'_> {
     /// Returns the finding under which a fault is reported. `None` if it only shows as a state.
     pub fn reported_finding(&self, fault: &Fault) -> Option<Finding> {
         let spread = self.follow(fault);
-        let Properties {
-            rule,
-            seen,
-            waited_ms,
-            ..
-        } = spread.properties;
-        let rule = rule?;
-
-        let suffering = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
+        let (properties, suffering) = (spread.properties, spread.suffering_needs());
+        let rule = properties.rule?;
         let mut found = self.describe(spread).named(rule);
-        found.is_symptom = matches!(seen, Seen::Symptom | Seen::Spike);
-        found.waited_ms = waited_ms;
-        if seen != Seen::Change {
+        found.is_symptom = matches!(properties.seen, Seen::Symptom | Seen::Spike);
+        found.waited_ms = properties.waited_ms;
+        if properties.seen != Seen::Change {
             found.changes = self.suspect_changes(fault, &found, &suffering);
         }
         Some(found)

@@ -108,10 +108,7 @@ impl Health<'_> {
                 spread.found.explained_by = ExplainedBy::Nothing;
                 for (node, name) in &conflict.interfaces {
                     spread.affect([node]);
-                    spread
-                        .found
-                        .effects
-                        .extend(disturbed_elements(&self.world.graph, node, name));
+                    spread.take_down(disturbed_elements(&self.world.graph, node, name));
                 }
             }
             NetworkFault::CardsChanged {
@@ -151,7 +148,7 @@ impl Health<'_> {
                 continue;
             };
             spread.affect([name]);
-            spread.found.effects.extend(self.lost_with(node, [port]));
+            spread.take_down(self.lost_with(node, [port]));
 
             // A mesh is unstable until it has found another path, and for good if there is none.
             for need in traced.needs_on(port) {
@@ -174,14 +171,8 @@ impl Health<'_> {
         spread.found.effects.insert(spread.fault.at.clone());
         for (name, ports) in by_node {
             if let Some(node) = self.world.node(name) {
-                spread
-                    .found
-                    .effects
-                    .extend(self.servers_silenced_with(node, &ports));
-                spread
-                    .found
-                    .effects
-                    .extend(self.lost_with_switch_ports(node, ports));
+                spread.take_down(self.servers_silenced_with(node, &ports));
+                spread.take_down(self.lost_with_switch_ports(node, ports));
                 continue;
             }
 
@@ -263,10 +254,7 @@ impl Health<'_> {
         if !vlans.evidence.is_certain() {
             for (port, vlan) in &vlans.lacked {
                 let is_in_vlan = |need: &Need| need.uses_vlan(port, vlan.get());
-                spread
-                    .found
-                    .effects
-                    .extend(self.unanswered_networks(name, is_in_vlan));
+                spread.take_down(self.unanswered_networks(name, is_in_vlan));
                 for need in self.needs_of(name).filter(|need| is_in_vlan(need)) {
                     if need.is_corosync() && self.state(&need.on(name)) == State::Broken {
                         spread.found.effects.insert(need.on(name));
@@ -282,8 +270,7 @@ impl Health<'_> {
                 && let Some((interface, vlan)) = defect.vlan()
                 && vlans.lacked.contains(&(interface.clone(), vlan))
             {
-                spread.found.effects.insert(need.on(name));
-                spread.lost_needs.push((name, need));
+                spread.lose(name, need);
             }
         }
     }

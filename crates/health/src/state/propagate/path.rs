@@ -181,7 +181,7 @@ impl Health<'_> {
                 for (name, gateway) in &users {
                     let is_beside = |need: &Need| gateway.ports().any(|port| need.uses(&port.name));
                     let networks = self.unanswered_networks(name, is_beside);
-                    spread.found.effects.extend(networks);
+                    spread.take_down(networks);
                 }
                 users.len() > 1
             }
@@ -259,10 +259,7 @@ impl Health<'_> {
             };
             for &(peer, other) in &needs {
                 if peer != name && other.purpose == need.purpose {
-                    spread
-                        .found
-                        .effects
-                        .insert(Element::knet(name, peer, *link));
+                    spread.take_down([Element::knet(name, peer, *link)]);
                 }
             }
         }
@@ -320,10 +317,7 @@ impl Health<'_> {
                 }
             }
             for (name, port) in ports {
-                spread
-                    .found
-                    .effects
-                    .extend(end.vlan.map(|vlan| Element::Vlan(name, port, vlan.get())));
+                spread.take_down(end.vlan.map(|vlan| Element::Vlan(name, port, vlan.get())));
             }
             // The port can differ from those of the other nodes, but only because it is the wrong one.
             if let Trouble::Detour(_) = fault.trouble {
@@ -360,10 +354,7 @@ impl Health<'_> {
                     .ends
                     .keys()
                     .find_map(|end| self.world.last_switch(&end.node, &end.port));
-                spread
-                    .found
-                    .effects
-                    .extend(self.silent_nodes_behind(switch));
+                spread.take_down(self.silent_nodes_behind(switch));
             }
         }
     }
@@ -403,10 +394,7 @@ impl Health<'_> {
                 return;
             }
         }
-        spread
-            .found
-            .effects
-            .extend(self.knet_networks().into_iter().map(Element::Network));
+        spread.take_down(self.knet_networks().into_iter().map(Element::Network));
     }
 
     pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, spread: &mut Spread<'h>) {
@@ -430,10 +418,7 @@ impl Health<'_> {
                 networks_left <= 1
             }
             KnetTrouble::Down { .. } if matches!(spread.fault.at, Element::Switch(_)) => {
-                spread
-                    .found
-                    .effects
-                    .extend(fault.links().into_iter().map(Element::Network));
+                spread.take_down(fault.links().into_iter().map(Element::Network));
                 spread.found.ends_with = spread.found.effects.first().cloned();
                 self.has_no_spare_link(spread.found.shows_at(), &fault.trouble)
             }

@@ -80,10 +80,7 @@ impl Health<'_> {
                 spread.found.severity = Severity::Critical;
                 spread.show_at(world.enrolled().map(|node| agent_path(&node.name)));
                 for node in world.enrolled() {
-                    spread
-                        .found
-                        .effects
-                        .insert(Element::Node(node.name.clone()));
+                    spread.take_down([Element::Node(node.name.clone())]);
                 }
             }
             (PresenceFault::AgentSilent { is_alone, .. }, Some(name)) => {
@@ -175,7 +172,7 @@ impl Health<'_> {
             for partition in loss.partitions.keys() {
                 let inside = partition.members.iter().filter_map(|id| name_of(conf, *id));
                 let inside = BTreeSet::from_iter(inside);
-                spread.found.effects.extend(links_across(conf, &inside));
+                spread.take_down(links_across(conf, &inside));
                 members.extend(inside);
             }
         }
@@ -193,10 +190,7 @@ impl Health<'_> {
                 members.retain(|name| !world.presence(name).reports());
                 let known = world.cluster.nodes.keys();
                 spread.affect(known.filter(|name| members.contains(*name)));
-                spread
-                    .found
-                    .effects
-                    .extend(members.into_iter().map(Element::Node));
+                spread.take_down(members.into_iter().map(Element::Node));
             }
             // The absence of the silent nodes is why the others have no quorum.
             LossScope::Cluster { ref down } => {

@@ -101,10 +101,7 @@ impl Health<'_> {
             spread.found.effects = spread.found.shows_at().clone();
         }
         match effect {
-            Effect::Interrupts => spread
-                .found
-                .effects
-                .extend(self.lost_with(node, [interface])),
+            Effect::Interrupts => spread.take_down(self.lost_with(node, [interface])),
             Effect::Cuts(failure) => self.add_losses(node, interface, failure, spread),
             Effect::Harmless
             | Effect::Minor
@@ -155,8 +152,7 @@ impl Health<'_> {
                         .blamed_setting(name, need)
                         .is_some_and(|(blamed, _)| blamed == *at)
                     {
-                        spread.found.effects.insert(need.on(name));
-                        spread.lost_needs.push((name, need));
+                        spread.lose(name, need);
                     }
                 }
 
@@ -203,9 +199,7 @@ impl Health<'_> {
             }
         }
         match neighbours.split_first() {
-            Some((first, others)) if first == at => {
-                spread.found.effects.extend(others.iter().cloned())
-            }
+            Some((first, others)) if first == at => spread.take_down(others.iter().cloned()),
             Some(_) => spread.show_at([at.clone()]),
             None => {}
         }
@@ -313,7 +307,7 @@ impl Health<'_> {
         } else if fault.stops_io() {
             // Ceph can have clients that no node reports.
             spread.found.severity = Severity::Critical;
-            spread.found.effects.extend(ceph_storages(world));
+            spread.take_down(ceph_storages(world));
         }
     }
 
@@ -369,13 +363,9 @@ impl Health<'_> {
                 node.link(port)
                     .is_some_and(|link| node.signal(link).is_down())
             }));
-            spread.found.effects.insert(ring.on(name));
-            spread.lost_needs.push((name, ring));
+            spread.lose(name, ring);
         }
-        spread
-            .found
-            .effects
-            .extend(self.lost_with(node, spread.together_with.iter().copied()));
+        spread.take_down(self.lost_with(node, spread.together_with.iter().copied()));
     }
 
     /// Adds what stops together with an interface.
@@ -387,10 +377,7 @@ impl Health<'_> {
         spread: &mut Spread<'h>,
     ) {
         let name = node.name();
-        spread
-            .found
-            .effects
-            .extend(self.lost_with(node, [interface]));
+        spread.take_down(self.lost_with(node, [interface]));
 
         // Failing a bond itself would also fail a bridge that has another way out.
         let mut failures = Failures::default();
@@ -419,8 +406,7 @@ impl Health<'_> {
                 spread.found.severity = Severity::Critical;
             }
             if effect.after == PathState::Down {
-                spread.found.effects.insert(effect.need.on(name));
-                spread.lost_needs.push((name, effect.need));
+                spread.lose(name, effect.need);
             }
         }
 

@@ -67,10 +67,7 @@ impl Health<'_> {
             _ if spread.found.severity == Severity::Info => Stakes::new(),
 
             Kind::Presence(PresenceFault::Left(_)) => of_nodes(Stake::Vote, State::Broken),
-            Kind::Quorum(QuorumFault::Lost(loss)) => {
-                let nodes = loss.reporters().cloned();
-                Stakes::from_iter(nodes.map(|name| (Stake::Vote(name), State::Degraded)))
-            }
+            Kind::Quorum(QuorumFault::Lost(loss)) => endangered(loss.reporters(), Stake::Vote),
             Kind::Quorum(QuorumFault::Stuck(_)) | Kind::Loop(_) => {
                 only(Stake::Cluster, by_severity)
             }
@@ -88,7 +85,7 @@ impl Health<'_> {
 
             // Corosync repeats its messages for the whole ring.
             Kind::Knet(fault) if let KnetTrouble::Retransmits(_) = fault.trouble => {
-                stakes_of_all(&self.world, Stake::Regrouping)
+                endangered(self.world.enrolled().map(|it| &it.name), Stake::Regrouping)
             }
 
             Kind::Host(fault) => host_stakes(fault, spread, &self.world),
@@ -102,7 +99,10 @@ impl Health<'_> {
             Kind::Path(PathFault {
                 trouble: Trouble::NoGateway(_) | Trouble::GuestsCutOff,
                 ..
-            }) => stakes_of_users(spread),
+            }) => {
+                // The other traffic on the ports of these needs is left alone.
+                stakes_of_needs(&spread.suffering_needs())
+            }
             Kind::Path(fault) => self.path_stakes(fault, spread),
             Kind::Knet(fault) => self.knet_stakes(fault, spread),
             Kind::Network(NetworkFault::Mtu(all)) => self.mtu_stakes(all, spread),
@@ -129,10 +129,10 @@ impl Health<'_> {
     }
 
     fn path_stakes(&self, fault: &PathFault, spread: &Spread<'_>) -> Stakes {
-        let mut in_use = spread.lost_needs.iter().chain(&spread.impaired_needs);
+        let in_use = spread.suffering_needs();
         let corosync = ToCorosync {
             is_spared: matches!(fault.trouble, Trouble::Narrow(_)),
-            stumbles: in_use.any(|(_, need)| need.is_corosync()),
+            stumbles: in_use.iter().any(|(_, need)| need.is_corosync()),
         };
         let sufferers = path_sufferers(&self.world, fault);
         self.network_stakes(spread, sufferers.iter().chain([&spread.fault.at]), corosync)
@@ -171,7 +171,7 @@ impl Health<'_> {
         places.extend(spread.found.shows_at().iter().chain(&spread.found.effects));
         places.extend(&spread.found.suspects);
 
-        let mut needs = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
+        let mut needs = spread.suffering_needs();
         for place in places {
             let Some(name) = place.node() else {
                 continue;
@@ -182,16 +182,8 @@ impl Health<'_> {
             needs.extend(own.map(|need| (name, need)));
         }
 
-        let mut stakes = Stakes::new();
-        for &(name, need) in &needs {
-            stakes.insert(
-                Stake::Need(name.clone(), need.purpose.clone()),
-                State::Degraded,
-            );
-            if !need.is_corosync() {
-                continue;
-            }
-
+        let mut stakes = stakes_of_needs(&needs);
+        for &(name, _) in needs.iter().filter(|(_, need)| need.is_corosync()) {
             // Corosync needs seconds to notice that a node has lost its last link. One that only
             // stumbles holds up the token for everybody.
             let mut links = Vec::from_iter(self.world.graph.node(name).corosync_links());
@@ -240,9 +232,21 @@ fn stakes_of_nodes(spread: &Spread<'_>, stake: fn(NodeName) -> Stake, state: Sta
     nodes.map(|name| (stake(name.clone()), state)).collect()
 }
 
-fn stakes_of_all(world: &World<'_>, stake: fn(NodeName) -> Stake) -> Stakes {
-    let nodes = world.enrolled();
-    Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
+/// Returns a stake of each of these nodes as one that can fail.
+fn endangered<'n>(
+    nodes: impl Iterator<Item = &'n NodeName>,
+    stake: fn(NodeName) -> Stake,
+) -> Stakes {
+    Stakes::from_iter(nodes.map(|name| (stake(name.clone()), State::Degraded)))
+}
+
+fn stakes_of_needs(needs: &[(&NodeName, &Need)]) -> Stakes {
+    let mut stakes = Stakes::new();
+    for &(name, need) in needs {
+        let stake = Stake::Need(name.clone(), need.purpose.clone());
+        stakes.insert(stake, State::Degraded);
+    }
+    stakes
 }
 
 fn host_stakes(fault: &HostFault, spread: &Spread<'_>, world: &World<'_>) -> Stakes {
@@ -254,11 +258,10 @@ fn host_stakes(fault: &HostFault, spread: &Spread<'_>, world: &World<'_>) -> Sta
         }
         HostFault::Overloaded(_) => stakes_of_nodes(spread, Stake::Regrouping, State::Degraded),
         HostFault::Unstable { all, .. } => {
-            let nodes = all.iter().map(|distress| distress.node.clone());
-            Stakes::from_iter(nodes.map(|name| (Stake::Regrouping(name), State::Degraded)))
+            endangered(all.iter().map(|it| &it.node), Stake::Regrouping)
         }
         // A corosync that starts reads its file, while its peers keep their running configuration.
-        HostFault::Drifted(_) => stakes_of_all(world, Stake::Rejoin),
+        HostFault::Drifted(_) => endangered(world.enrolled().map(|it| &it.name), Stake::Rejoin),
         // The proofs of a GO cover what these do to work.
         HostFault::Unsynchronised(_)
         | HostFault::Expires(_)
@@ -302,19 +305,6 @@ fn boot_stakes(fault: &BootFault, spread: &Spread<'_>) -> Stakes {
             stakes
         }
     }
-}
-
-/// Returns only the needs that fail, for a problem that leaves the other traffic on their ports alone.
-fn stakes_of_users(spread: &Spread<'_>) -> Stakes {
-    let needs = spread.lost_needs.iter().chain(&spread.impaired_needs);
-    needs
-        .map(|&(name, need)| {
-            (
-                Stake::Need(name.clone(), need.purpose.clone()),
-                State::Degraded,
-            )
-        })
-        .collect()
 }
 
 fn broken_if(is_certain: bool) -> State {
