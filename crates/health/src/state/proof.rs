@@ -265,20 +265,10 @@ impl Health<'_> {
     /// or is one of those nodes or their guests there.
     fn are_strangers(&self, node: &FreshNode<'_>, need: &Need, stations: &Stations) -> bool {
         let mut is_compared = false;
-        for peer in self
-            .world
-            .nodes
-            .iter()
-            .filter(|peer| peer.name() != node.name() && !stations.is_empty())
-        {
-            let Some(stack) = self
-                .world
-                .graph
-                .need(peer.name(), &need.purpose)
-                .and_then(Need::only_stack)
-            else {
+        for (peer, stack) in self.stacks_for(&need.purpose) {
+            if peer.name() == node.name() || stations.is_empty() {
                 continue;
-            };
+            }
             let heard = self
                 .traffic_on(peer, stack)
                 .map(|heard| heard.stations)
@@ -296,6 +286,14 @@ impl Health<'_> {
             }
         }
         is_compared
+    }
+
+    /// Returns the reporting nodes that have exactly one stack for a purpose, each with that stack.
+    fn stacks_for(&self, purpose: &Purpose) -> impl Iterator<Item = (&FreshNode<'_>, &Stack)> {
+        self.world.nodes.iter().filter_map(move |node| {
+            let need = self.world.graph.need(node.name(), purpose)?;
+            Some((node, need.only_stack()?))
+        })
     }
 
     /// Returns the proof for a guest network in which traffic arrives. Only tests show partial loss.
@@ -321,14 +319,8 @@ impl Health<'_> {
         let is_silent = knows_addresses || has_stack_listened_for(node, stack, long_silence);
         let has_forgotten = !knows_addresses && has_stack_listened_for(node, stack, Bridge::AGEING);
 
-        for peer in self
-            .world
-            .nodes
-            .iter()
-            .filter(|peer| peer.name() != node.name())
-        {
-            if let Some(theirs) = self.world.graph.need(peer.name(), &need.purpose)
-                && let Some(theirs) = theirs.only_stack()
+        for (peer, theirs) in self.stacks_for(&need.purpose) {
+            if peer.name() != node.name()
                 && let Some(heard) = self.traffic_on(peer, theirs)
                 && heard.addresses > 0
                 && (has_forgotten || (is_silent && heard.silence == Silence::None))
@@ -359,12 +351,8 @@ impl Health<'_> {
             return false;
         }
 
-        for peer in &self.world.nodes {
-            if let Some(theirs) = self.world.graph.need(peer.name(), &need.purpose)
-                && let Some(theirs) = theirs.only_stack()
-                && (self.traffic_on(peer, theirs).is_some()
-                    || last_traffic_at(peer, theirs).is_some())
-            {
+        for (peer, theirs) in self.stacks_for(&need.purpose) {
+            if self.traffic_on(peer, theirs).is_some() || last_traffic_at(peer, theirs).is_some() {
                 return false;
             }
         }

@@ -6,7 +6,7 @@ use facts::report::Facts as _;
 
 use super::World;
 use crate::cluster::FreshNode;
-use crate::topology::{Need, PortId, Stack};
+use crate::topology::{Need, Stack};
 
 impl World<'_> {
     /// Whether only echo tests between bridges without addresses try this guest network. Those can fail
@@ -30,22 +30,14 @@ impl World<'_> {
 
     /// Whether the stack's uplink gets echo tests, in any VLAN.
     pub(crate) fn has_echo_tests(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
-        let mut ports = stack.ports.iter();
-        stack.tunnel.is_some()
-            || ports.any(|port| self.carries_own_traffic(node, &port.name))
-            || self.echo_sender(node, stack).is_some()
-    }
-
-    /// Returns the port or bond of the stack that has results of echo tests.
-    fn echo_sender(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<PortId> {
-        let ports = stack.ports.iter().map(|port| &port.name);
-        for name in ports.chain(stack.card()) {
+        let has_results = |name: &IfaceName| {
             let id = (node.name().clone(), name.clone());
-            if self.graph.tested.worst.contains_key(&id) {
-                return Some(id);
-            }
-        }
-        None
+            self.graph.tested.worst.contains_key(&id)
+        };
+        let mut ports = stack.ports.iter().map(|port| &port.name);
+        stack.tunnel.is_some()
+            || ports.any(|port| self.carries_own_traffic(node, port) || has_results(port))
+            || stack.card().is_some_and(has_results)
     }
 
     /// Whether the port carries a network of the node itself, or a tunnel.
