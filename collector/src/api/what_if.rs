@@ -53,8 +53,7 @@ pub(crate) fn risks(
     let found = risks::risks(&mut present, depth);
     Ok(v1::ListRisksResponse {
         margin: Some((&risks::failure_margin(&mut present)).into_message()),
-        simulated: u32::try_from(found.singles_simulated + found.pairs_simulated)
-            .unwrap_or(u32::MAX),
+        simulated: u32::try_from(found.simulated).unwrap_or(u32::MAX),
         risks: convert::risks(&forecaster.ranked(found.risks)),
         not_checked: found.not_checked,
     })

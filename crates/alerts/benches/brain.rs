@@ -178,7 +178,7 @@ fn failures(depth: Depth, runs: usize) -> Figure {
         let what_if = WhatIf::of(&health);
         let risks = risks::risks(&mut what_if.unwrap(), depth);
         let took = begun.elapsed();
-        simulated = risks.singles_simulated + risks.pairs_simulated;
+        simulated = risks.simulated;
         took
     });
     let what = match depth {

@@ -164,17 +164,10 @@ fn default_mtu(world: &World<'_>, node: &NodeName, need: &Need) -> Option<(u32, 
     (narrowest >= DEFAULT_MTU).then_some((DEFAULT_MTU, guest))
 }
 
-/// The top interfaces of a segment, each with the stack below it.
+/// The top interfaces of a segment, each with its MTU and the stack below it.
 struct Members<'a> {
     purpose: &'a Purpose,
-    peers: BTreeMap<(&'a NodeName, &'a IfaceName), Peer<'a>>,
-}
-
-struct Peer<'a> {
-    stack: &'a Stack,
-    bytes: u32,
-    /// Whether the node reports, and the interface has a link.
-    is_live: bool,
+    peers: BTreeMap<(&'a NodeName, &'a IfaceName), (InterfaceMtu, &'a Stack)>,
 }
 
 /// Finds interfaces whose MTU differs from that of the nodes that they talk to.
@@ -184,12 +177,13 @@ fn check_peers(world: &World<'_>, places: &mut Places) {
     let awaited = count_awaited_nodes(world);
 
     for members in layer2_segments(world) {
-        let live = members.peers.values().filter(|peer| peer.is_live);
+        let peers = members.peers.values().map(|(peer, _)| peer);
+        let live = peers.clone().filter(|peer| peer.is_live);
         if BTreeSet::from_iter(live.map(|peer| peer.bytes)).len() < 2 {
             continue;
         }
 
-        let mtus = Comparison::new(members.peers.values().map(|peer| peer.bytes), awaited);
+        let mtus = Comparison::new(peers.map(|peer| peer.bytes), awaited);
         let usual_bytes = mtus.usual;
         if mtus.is_tie() {
             // The place is the cluster, because it must not depend on which nodes differ.
@@ -203,17 +197,13 @@ fn check_peers(world: &World<'_>, places: &mut Places) {
             continue;
         }
 
-        for (&(node, top), peer) in &members.peers {
+        for (&(node, top), (peer, stack)) in &members.peers {
             if !peer.is_live || peer.bytes == usual_bytes {
                 continue;
             }
 
             // An interface can be no wider than the one below it, so the lowest narrow one is to blame.
-            let mut upwards = peer
-                .stack
-                .card()
-                .into_iter()
-                .chain(peer.stack.through.iter().rev());
+            let mut upwards = stack.card().into_iter().chain(stack.through.iter().rev());
             let lowest = upwards
                 .find(|name| last_known_mtu(world, node, name) == Some(peer.bytes))
                 .filter(|_| peer.bytes < usual_bytes);
@@ -226,7 +216,7 @@ fn check_peers(world: &World<'_>, places: &mut Places) {
                 usual_bytes,
                 segment: members.to_segment(),
             };
-            places.add(at, Some(peer.stack), mismatch);
+            places.add(at, Some(stack), mismatch);
         }
     }
 }
@@ -335,17 +325,10 @@ impl<'a> Members<'a> {
             return;
         };
 
-        let is_current = world.graph.is_current(node);
         let has_link = stack.ports.iter().any(|port| port.state != PathState::Down);
-        let is_live = is_current && has_link;
-        self.peers.insert(
-            (node, top),
-            Peer {
-                stack,
-                bytes,
-                is_live,
-            },
-        );
+        let mut mtu = reading(node, top, bytes);
+        mtu.is_live = world.graph.is_current(node) && has_link;
+        self.peers.insert((node, top), (mtu, stack));
     }
 
     fn contains(&self, other: &Self) -> bool {
@@ -353,15 +336,9 @@ impl<'a> Members<'a> {
     }
 
     fn to_segment(&self) -> Segment {
-        let mut peers = Vec::new();
-        for ((node, top), peer) in &self.peers {
-            let mut mtu = reading(node, top, peer.bytes);
-            mtu.is_live = peer.is_live;
-            peers.push(mtu);
-        }
         Segment {
             purpose: self.purpose.clone(),
-            peers,
+            peers: self.peers.values().map(|(mtu, _)| mtu.clone()).collect(),
         }
     }
 }

@@ -65,7 +65,7 @@ fn missing_members(world: &World<'_>, faults: &mut Vec<Fault>) {
                 None => CorosyncState::Unresponsive,
             }),
             exit_reason: without_corosync.and_then(|node| ExitReason::of(node, Daemon::Corosync)),
-            votes_left: VoteMargin::smallest(&world.nodes),
+            has_no_margin: VoteMargin::smallest(&world.nodes).is_some_and(|it| it.margin == 0),
             has_restarted: own.is_some_and(|node| {
                 let restarts = &node.node.past.corosync_restarts;
                 restarts.within(COROSYNC_RESTARTS_MS, world.now) > 0

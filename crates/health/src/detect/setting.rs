@@ -57,8 +57,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             .push(conflict);
     }
     for (switch, conflicts) in by_switch {
-        let ports = conflicts.iter().flat_map(|conflict| &conflict.seen);
-        let nodes = BTreeSet::from_iter(ports.map(|((node, _), _)| node.clone()));
+        let nodes = BTreeSet::from_iter(conflicts.iter().flat_map(|it| it.seen_by.clone()));
         let kind = Kind::Setting(SettingFault::Contradicted(conflicts));
         faults.push(Fault::new(Element::Switch(switch), kind).seen_by(&nodes, Family::Lldp));
     }

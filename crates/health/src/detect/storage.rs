@@ -49,7 +49,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             fault.outages.push(StorageOutage {
                 node: node.name().clone(),
                 is_unanswered: need.is_some_and(|need| world.is_unanswered(node, need)),
-                silent_hop: neighbour.map(|entry| (entry.address, entry.interface.clone())),
+                silent_hop: neighbour.map(|entry| entry.interface.clone()),
                 was_active: need.is_some_and(|need| !need.guests.is_empty()),
             });
         }

@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use super::{Effect::*, Properties, Seen::*};
 use crate::cluster::FreshNode;
 use crate::world::delay::Delay;
-use crate::world::membership::VoteMargin;
 
 crate::rules! {
     CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", Agent, IfItLasts, NeverExpected, BINDING, "the cluster is watched again";
@@ -51,7 +50,8 @@ pub struct Absence {
     /// The state of its corosync. `None` if the node does not report.
     pub corosync: Option<CorosyncState>,
     pub exit_reason: Option<ExitReason>,
-    pub votes_left: Option<VoteMargin>,
+    /// Whether the quorate partition has no vote to spare.
+    pub has_no_margin: bool,
     /// Whether its corosync has just been started again.
     pub has_restarted: bool,
     /// Whether a quorate peer still has it as a member.

@@ -30,8 +30,8 @@ pub struct StorageOutage {
     pub node: NodeName,
     /// Whether the server does not answer. Otherwise only pvestatd has stopped reporting it.
     pub is_unanswered: bool,
-    /// The server or the router before it, if it does not even answer ARP on this interface.
-    pub silent_hop: Option<(IpAddr, IfaceName)>,
+    /// The interface on which the server, or the router before it, does not even answer ARP.
+    pub silent_hop: Option<IfaceName>,
     /// Whether guests run from it, so that it was active before.
     pub was_active: bool,
 }

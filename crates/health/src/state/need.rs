@@ -65,7 +65,7 @@ impl Health<'_> {
     pub(super) fn can_be_broken(&self, node: &FreshNode<'_>, need: &Need) -> bool {
         let graph = &self.world.graph;
         graph.state_after(node.name(), need, self.mute_ports()) != PathState::Up
-            || graph.tested.breaks_all(node.name(), need, &need.paths)
+            || graph.tested.breaks_all(node.name(), need)
             || failed_neighbour(node, need).is_some()
     }
 
@@ -87,21 +87,12 @@ impl Health<'_> {
         }
         let mut status = Status::redundant(paths, 1);
 
-        if self
-            .world
-            .graph
-            .tested
-            .breaks_all(node.name(), need, &need.paths)
-            && !self.lacks_second_witness(node.name(), need)
-        {
+        let (graph, name) = (&self.world.graph, node.name());
+        if graph.tested.breaks_all(name, need) && !self.lacks_second_witness(name, need) {
             status.state = State::Broken;
         }
         if status.state != State::Broken
-            && self
-                .world
-                .graph
-                .state_after(node.name(), need, self.mute_ports())
-                == PathState::Down
+            && graph.state_after(name, need, self.mute_ports()) == PathState::Down
         {
             status.add(State::Broken, "no working path is left");
         }

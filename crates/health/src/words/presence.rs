@@ -93,9 +93,9 @@ fn describe_absence(name: &str, absence: &Absence) -> Words {
         }
     };
 
-    let caution = match absence.votes_left {
-        Some(votes) if votes.margin == 0 => "Reboot no other node: that would cost quorum.",
-        _ => "",
+    let caution = match absence.has_no_margin {
+        true => "Reboot no other node: that would cost quorum.",
+        false => "",
     };
     words
         .caution(caution)

@@ -107,7 +107,7 @@ fn contradiction(switch: &Element, conflicts: &[Contradiction]) -> Words {
         listed(first),
     );
 
-    let step = match conflicts.iter().flat_map(|conflict| &conflict.seen).next() {
+    let step = match conflicts.iter().flat_map(|it| &it.seen_by).next() {
         Some(_) => {
             "Follow the cable of the port that sees another switch. If it is right, correct collector.toml."
         }

@@ -31,7 +31,7 @@ pub(super) fn describe(world: &World<'_>, at: &Element, fault: &StorageFault) ->
         (_, Some(server)) if is_unanswered && users.count() > fault.outages.len() => (
             format!("{at} at {server} does not answer {nodes}"),
             match &first.silent_hop {
-                Some((_, interface)) => format!(
+                Some(interface) => format!(
                     "Check the VLAN and the cable of {}.",
                     name_port(world, &first.node, interface)
                 ),

@@ -8,6 +8,7 @@ use crate::cluster::Cluster;
 use crate::topology::{self, PortId, Site, SwitchOf, Topology};
 use crate::world::World;
 use crate::world::unknown_name::UnknownName;
+use facts::name::NodeName;
 use facts::report::Facts as _;
 
 /// A switch declaration that conflicts with LLDP or with another declaration.
@@ -17,8 +18,8 @@ pub struct Contradiction {
     pub switch: String,
     /// A complete sentence that describes the conflict, without advice.
     pub sentence: String,
-    /// The ports involved, each with the switch chassis that LLDP shows behind it.
-    pub seen: Vec<(PortId, String)>,
+    /// The nodes whose LLDP neighbours show it.
+    pub seen_by: BTreeSet<NodeName>,
 }
 
 type Ports<'a> = BTreeMap<String, BTreeSet<&'a PortId>>;
@@ -98,7 +99,7 @@ fn unknown_names(world: &World<'_>) -> Vec<Contradiction> {
         found.extend(errors.iter().map(|error| Contradiction {
             switch: declared.name.clone(),
             sentence: error.to_string(),
-            seen: Vec::new(),
+            seen_by: BTreeSet::new(),
         }));
     }
     found
@@ -146,16 +147,12 @@ fn several_chassis_conflict(name: &str, ports: &Ports<'_>) -> Contradiction {
     let mut groups: Vec<(&String, &BTreeSet<&PortId>)> = ports.iter().collect();
     groups.sort_by_key(|(chassis, ports)| (std::cmp::Reverse(ports.len()), *chassis));
 
-    let mut words = Vec::new();
+    let (mut words, mut seen_by) = (Vec::new(), BTreeSet::new());
     for (chassis, group) in groups {
+        seen_by.extend(group.iter().map(|(node, _)| node.clone()));
         let first = group.first().map(|(node, iface)| format!("{node}/{iface}"));
         let first = first.unwrap_or_default();
         words.push(format!("{chassis} at {first}{}", and_more(group.len())));
-    }
-
-    let mut seen = Vec::new();
-    for (chassis, group) in ports {
-        seen.extend(group.iter().map(|port| ((*port).clone(), chassis.clone())));
     }
 
     Contradiction {
@@ -165,7 +162,7 @@ fn several_chassis_conflict(name: &str, ports: &Ports<'_>) -> Contradiction {
             ports.len(),
             words.join(", ")
         ),
-        seen,
+        seen_by,
     }
 }
 
@@ -197,13 +194,13 @@ fn shared_chassis_conflict(
         return None;
     };
 
-    let mut seen = Vec::new();
+    let mut seen_by = BTreeSet::new();
     for (port, other) in neighbours {
         if other == chassis
             && let Some(switch) = site.switch_of(&port.0, &port.1)
             && sharing.contains(&switch.name.as_str())
         {
-            seen.push((port.clone(), other.clone()));
+            seen_by.insert(port.0.clone());
         }
     }
 
@@ -213,7 +210,7 @@ fn shared_chassis_conflict(
             "the switches {} are declared as different ones, but LLDP shows the same chassis {chassis} behind them",
             sharing.join(", ")
         ),
-        seen,
+        seen_by,
     })
 }
 
@@ -241,7 +238,7 @@ fn ports_declared_twice(world: &World<'_>) -> Vec<Contradiction> {
             sentence: format!(
                 "{node}/{iface}{more} is declared for switch {first} and for switch {other}; the first one is used"
             ),
-            seen: Vec::new(),
+            seen_by: BTreeSet::new(),
         })
     });
     contradictions.collect()

@@ -275,7 +275,7 @@ impl Health<'_> {
             return true;
         }
 
-        let by_tests = self.world.graph.tested.breaks_all(name, need, &need.paths);
+        let by_tests = self.world.graph.tested.breaks_all(name, need);
         match fault.trouble {
             Trouble::Unreachable => true,
             // Servers in the node's own subnets do not need it.

@@ -617,14 +617,9 @@ impl Tested {
         }
     }
 
-    /// Whether tests show that none of these paths, as they are used now, carries the need.
-    pub fn breaks_all<'p>(
-        &self,
-        node: &NodeName,
-        need: &Need,
-        paths: impl IntoIterator<Item = &'p Path>,
-    ) -> bool {
-        let mut in_use = paths.into_iter().filter(|path| !path.is_backup).peekable();
+    /// Whether tests show that none of a need's paths, as they are used now, carries it.
+    pub fn breaks_all(&self, node: &NodeName, need: &Need) -> bool {
+        let mut in_use = need.paths.iter().filter(|path| !path.is_backup).peekable();
         in_use.peek().is_some() && in_use.all(|path| self.breaks_path(node, need, path))
     }
 

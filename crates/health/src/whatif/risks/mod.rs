@@ -21,8 +21,8 @@ pub const UNKNOWN_SWITCHES: &str =
 pub struct Risks {
     /// The simulated failures with their consequences, the worst for the cluster first.
     pub risks: Vec<Outcome>,
-    pub singles_simulated: usize,
-    pub pairs_simulated: usize,
+    /// The number of single failures and pairs that were simulated.
+    pub simulated: usize,
     /// The things that no simulation can tell, each as a noun phrase.
     pub not_checked: Vec<String>,
 }
@@ -39,8 +39,7 @@ pub enum Depth {
 pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
     let mut all = Risks {
         risks: Vec::new(),
-        singles_simulated: 0,
-        pairs_simulated: 0,
+        simulated: 0,
         not_checked: [what_if.never_checked(None), what_if.not_checked(&[])].concat(),
     };
     if what_if.has_unknown_switches() {
@@ -55,11 +54,11 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
         let mut outcome = what_if.outcome_of(&[(id, FailureMode::Down)]);
         let rank = (outcome.worst, outcome.rank);
         singles.push((id, rank));
-        all.singles_simulated += 1;
+        all.simulated += 1;
 
         // Each part is listed once, with its worse way to fail.
         if matches!(part, Element::Iface(..) | Element::Switch(_)) {
-            all.singles_simulated += 1;
+            all.simulated += 1;
             if what_if.rank_of(&[(id, FailureMode::Mute)]) > rank {
                 outcome = what_if.outcome_of(&[(id, FailureMode::Mute)]);
             }
@@ -79,7 +78,7 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
         for (index, &(id, alone)) in singles.iter().enumerate() {
             for &(other, other_alone) in singles.iter().skip(index + 1) {
                 let pair = [(id, FailureMode::Down), (other, FailureMode::Down)];
-                all.pairs_simulated += 1;
+                all.simulated += 1;
                 if what_if.rank_of(&pair) > alone.max(other_alone) {
                     all.risks.push(what_if.outcome_of(&pair));
                 }

@@ -94,7 +94,7 @@ impl Placement<'_> {
 
         // A path that is known to be broken is an obstacle.
         if self.graph.state(node.name(), need) == PathState::Down
-            || self.graph.tested.breaks_all(node.name(), need, &need.paths)
+            || self.graph.tested.breaks_all(node.name(), need)
         {
             return None;
         }
