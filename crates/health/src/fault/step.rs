@@ -33,6 +33,18 @@ pub enum Step {
     Wait(String),
 }
 
+impl Step {
+    pub(crate) fn run(node: impl fmt::Display, command: impl fmt::Display) -> Self {
+        let (node, command) = (node.to_string(), command.to_string());
+        Self::Run { node, command }
+    }
+
+    pub(crate) fn read(node: impl fmt::Display, command: impl fmt::Display) -> Self {
+        let (node, command) = (node.to_string(), command.to_string());
+        Self::Read { node, command }
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let reload = format!("in {NETWORK_FILE}, then run `ifreload -a`");

@@ -11,6 +11,7 @@ use crate::element::Element;
 use crate::element::purpose::{self, Purpose};
 use crate::state::{Guest, Harm};
 use crate::topology::{Need, ServicePlace, SwitchId, SwitchOf};
+use crate::words::by_number;
 use facts::name::list::listed;
 use facts::name::{IfaceName, LinkNumber, NodeName, enumerated, first_few};
 use facts::proxmox::ha::Armed;
@@ -313,7 +314,7 @@ impl WhatIf {
         let mut clauses = Vec::new();
         for (votes, nodes, parts) in cut_off {
             let who = self.name_nodes(&nodes);
-            let verb = if nodes.len() == 1 { "is" } else { "are" };
+            let verb = by_number(nodes.len(), "is", "are");
             let each = if parts == 1 { "" } else { "each part has " };
             clauses.push(format!(
                 "{who} {verb} cut off without quorum: {each}{votes}"
@@ -365,19 +366,11 @@ impl WhatIf {
 
         let mut clauses = Vec::new();
         if !sure.is_empty() {
-            let (verb, whom) = if sure.len() == 1 {
-                ("resets", "itself")
-            } else {
-                ("reset", "themselves")
-            };
-            clauses.push(format!("{} {verb} {whom} {soon}", self.name_nodes(&sure)));
+            let resets = by_number(sure.len(), "resets itself", "reset themselves");
+            clauses.push(format!("{} {resets} {soon}", self.name_nodes(&sure)));
         }
         if !doubtful.is_empty() {
-            let whom = if doubtful.len() == 1 {
-                "itself"
-            } else {
-                "themselves"
-            };
+            let whom = by_number(doubtful.len(), "itself", "themselves");
             clauses.push(format!(
                 "{} might reset {whom} {soon}",
                 self.name_nodes(&doubtful)
@@ -468,11 +461,7 @@ impl WhatIf {
                 Certainty::No => "not quorate",
                 Certainty::Unknown => "not certain",
             };
-            let be = if partition.nodes.len() == 1 {
-                "is"
-            } else {
-                "are"
-            };
+            let be = by_number(partition.nodes.len(), "is", "are");
             trace.push(format!(
                 "{} {be} {decided}: {}.",
                 self.name_nodes(&partition.nodes),
@@ -521,7 +510,7 @@ impl WhatIf {
                 .filter_map(|name| self.present.place(name));
             let mask = NodeMask::from_places(places);
             if !mask.is_empty() {
-                let have = if mask.len() == 1 { "has" } else { "have" };
+                let have = by_number(mask.len(), "has", "have");
                 sentences.push(format!(
                     "{} {have} no connection left on corosync link {}.",
                     self.name_nodes(&mask),

@@ -84,10 +84,7 @@ pub fn filter_step(tool: FilterTool, node: &str) -> Step {
         FilterTool::IptablesNft => "iptables-nft -S FORWARD",
         FilterTool::Nftables => "nft list ruleset",
     };
-    Step::Read {
-        node: node.to_owned(),
-        command: command.to_owned(),
-    }
+    Step::read(node, command)
 }
 
 fn filtered(tool: FilterTool, node: &str, bridge: &str) -> Words {

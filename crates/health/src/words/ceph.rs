@@ -4,7 +4,7 @@ use facts::name::enumerated;
 use facts::name::first_few;
 use facts::name::list::listed;
 
-use super::{Loss, Words};
+use super::{Loss, Words, by_number};
 use crate::element::Element;
 use crate::fault::{CephFault, Complaint, DownDaemons};
 
@@ -72,15 +72,11 @@ fn daemons(host: &Element, down: &DownDaemons) -> Words {
         names.push(format!("monitor {}", enumerated(&down.monitors)));
     }
     if !down.osds.is_empty() {
-        let noun = if down.osds.len() == 1 { "OSD" } else { "OSDs" };
+        let noun = by_number(down.osds.len(), "OSD", "OSDs");
         names.push(format!("{noun} {}", listed(&down.osds)));
     }
 
-    let is = if down.monitors.len() + down.osds.len() == 1 {
-        "is"
-    } else {
-        "are"
-    };
+    let is = by_number(down.monitors.len() + down.osds.len(), "is", "are");
     let names = format!("{} {is} down", enumerated(names));
     Words::new(format!("Ceph's {names} on {host}"))
         .harm(Loss::Redundancy, "Ceph has less redundancy")

@@ -238,16 +238,12 @@ pub fn symptom(node: &impl fmt::Display, symptom: &Symptom) -> String {
 }
 
 fn symptom_step(node: &str, symptom: &Symptom) -> Step {
-    let read = |command: String| Step::Read {
-        node: node.to_owned(),
-        command,
-    };
     Step::Look(match (symptom.kind, symptom.daemon) {
         (SymptomKind::DaemonDead, Some(daemon)) => {
-            return read(format!("journalctl -u {} -n 30", daemon.unit()));
+            return Step::read(node, format!("journalctl -u {} -n 30", daemon.unit()));
         }
         (SymptomKind::DaemonDead | SymptomKind::CardErrors | SymptomKind::OtherErrors, _) => {
-            return read("journalctl -k -p warning -n 30".to_owned());
+            return Step::read(node, "journalctl -k -p warning -n 30");
         }
         (SymptomKind::DaemonCrash | SymptomKind::ProcessCrashes, _) => {
             format!("Check the packages and the memory of {node}.")

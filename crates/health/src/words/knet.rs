@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::report::Family;
 
-use super::{Loss, Step, Words, name_port, path};
+use super::{Loss, Words, by_number, name_port, path};
 use crate::world::World;
 
 use crate::fault::{KnetFault, KnetTrouble};
@@ -41,7 +41,7 @@ pub(super) fn describe(
                 "It ends with that task. Limit its bandwidth, or give corosync a card of its own.";
             Words::new(describe_transfer(transfer))
                 .harm(Loss::Redundancy, headline(fault))
-                .step(Step::Wait(wait.to_owned()))
+                .wait(wait)
                 .in_short(headline(fault))
         }
         None => path::at(&fault.place, headline(fault))
@@ -68,10 +68,9 @@ fn headline(fault: &KnetFault) -> String {
             return "corosync retransmitted messages within the last 10 minutes".to_owned();
         }
     };
-    let (subject, verb) = match links.len() {
-        1 => (format!("corosync link {}", listed(links)), one),
-        _ => (format!("corosync links {}", listed(links)), several),
-    };
+    let noun = by_number(links.len(), "link", "links");
+    let subject = format!("corosync {noun} {}", listed(&links));
+    let verb = by_number(links.len(), one, several);
 
     let blamed = BTreeSet::from_iter(fault.place.ends.keys().map(|end| &end.node));
     match (&fault.place.part, Vec::from_iter(&fault.pairs).as_slice()) {

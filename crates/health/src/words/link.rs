@@ -5,7 +5,7 @@ use std::fmt;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 
-use super::{Step, Words, name_port};
+use super::{Step, Words, by_number, name_port};
 use crate::element::Element;
 use crate::fault::{LinkFault, PortCount, PortOutage, Rate, Than};
 use crate::topology::Defect;
@@ -216,7 +216,7 @@ fn check_cables(world: &World<'_>, node: &NodeName, ports: &[IfaceName]) -> Step
 }
 
 fn are(ports: &[IfaceName], what: &str) -> String {
-    let verb = if ports.len() == 1 { "is" } else { "are" };
+    let verb = by_number(ports.len(), "is", "are");
     format!("{} {verb} {what}", enumerated(ports))
 }
 

@@ -127,7 +127,7 @@ pub(crate) fn harm_to_needs(
     let nodes = BTreeSet::from_iter(needs.iter().map(|(node, _)| node));
     let purposes: BTreeSet<&Purpose> = needs.iter().map(|(_, need)| &need.purpose).collect();
     let names = purpose::names(purposes);
-    let is = if names.len() == 1 { "is" } else { "are" };
+    let is = by_number(names.len(), "is", "are");
     let (what, nodes) = (first_few(names, MAX_NEEDS), listed(nodes));
     let guests = BTreeSet::from_iter(needs.iter().flat_map(|(_, need)| &need.guests));
     let harm = match (lost.is_empty(), guests.len()) {
@@ -139,6 +139,11 @@ pub(crate) fn harm_to_needs(
         ),
     };
     (!needs.is_empty()).then_some((loss, harm))
+}
+
+/// Chooses the word that agrees with a number of things.
+pub(crate) fn by_number<'w>(count: usize, one: &'w str, several: &'w str) -> &'w str {
+    if count == 1 { one } else { several }
 }
 
 /// Names a port or bond with the switch ports of its cables: `pve-02 eno1 (sw-a port 3)`.
@@ -170,10 +175,7 @@ impl Step {
         if !world.can_reload(node, defect) {
             return Self::Look(format!("Check {what} in {NETWORK_FILE} on {node}."));
         }
-        Self::Run {
-            node: node.to_string(),
-            command: "ifreload -a".to_owned(),
-        }
+        Self::run(node, "ifreload -a")
     }
 }
 
@@ -252,14 +254,12 @@ impl Words {
 
     #[must_use]
     pub fn run(self, node: impl Display, command: impl Display) -> Self {
-        let (node, command) = (node.to_string(), command.to_string());
-        self.step(Step::Run { node, command })
+        self.step(Step::run(node, command))
     }
 
     #[must_use]
     pub fn read(self, node: impl Display, command: impl Display) -> Self {
-        let (node, command) = (node.to_string(), command.to_string());
-        self.step(Step::Read { node, command })
+        self.step(Step::read(node, command))
     }
 
     #[must_use]

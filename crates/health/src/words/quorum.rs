@@ -6,7 +6,7 @@ use facts::report::Family;
 use facts::text::counted;
 
 use super::presence::COROSYNC_LOG;
-use super::{Loss, Words, path};
+use super::{Loss, Words, by_number, path};
 use crate::fault::{LossScope, QuorumFault, QuorumLoss};
 
 pub(super) const NO_QUORUM: &str = "the cluster has no quorum";
@@ -102,7 +102,7 @@ fn describe_cause(loss: &QuorumLoss) -> Words {
     if let LossScope::Cluster { down } = &loss.scope
         && !down.is_empty()
     {
-        let (names, is) = (listed(down), if down.len() == 1 { "is" } else { "are" });
+        let (names, is) = (listed(down), by_number(down.len(), "is", "are"));
         let qdevice = if loss.lacks_qdevice {
             ", and the qdevice does not vote"
         } else {
@@ -129,6 +129,6 @@ fn describe_cause(loss: &QuorumLoss) -> Words {
 }
 
 fn lack_quorum(nodes: &[&NodeName]) -> String {
-    let has = if nodes.len() == 1 { "has" } else { "have" };
+    let has = by_number(nodes.len(), "has", "have");
     format!("{} {has} no quorum", listed(nodes))
 }

@@ -67,14 +67,8 @@ fn skipped_unit_problem(
     start: &UnitStart,
 ) -> Option<BootProblem> {
     let is_basic = matches!(name, "networking.service" | "corosync.service");
-    let run = |command: ShellCommand| Step::Run {
-        node: node.name().to_string(),
-        command: command.to_string(),
-    };
-    let read = |command: ShellCommand| Step::Read {
-        node: node.name().to_string(),
-        command: command.to_string(),
-    };
+    let run = |command: ShellCommand| Step::run(node.name(), command);
+    let read = |command: ShellCommand| Step::read(node.name(), command);
     let (state, step) = match start {
         UnitStart::Starts => return None,
         UnitStart::NotInstalled if !is_basic => return None,

@@ -5,16 +5,13 @@ use facts::name::NodeName;
 use crate::fault::NETWORK_FILE;
 use crate::fault::{BridgeKind, MissingVlans, VlanEvidence};
 use crate::topology::Defect;
-use crate::words::{Step, VlanSet, Words};
+use crate::words::{Step, VlanSet, Words, by_number};
 use crate::world::World;
 
 pub(super) fn describe(world: &World<'_>, node: &NodeName, missing: &MissingVlans) -> Words {
     let port = &missing.interface;
     let vlans = VlanSet::from_iter(missing.lacked.iter().map(|(_, vlan)| *vlan));
-    let vlans_are = match vlans.len() {
-        1 => format!("{vlans} is"),
-        _ => format!("{vlans} are"),
-    };
+    let vlans_are = format!("{vlans} {}", by_number(vlans.len(), "is", "are"));
 
     match &missing.evidence {
         VlanEvidence::NotOnBridge { bridge, kind } => {
