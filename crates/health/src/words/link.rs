@@ -55,30 +55,19 @@ fn port_outage(
     ends.extend(outage.other_end.as_ref().and_then(Element::interface));
     ends.sort();
 
-    let mut words = if is_disabled {
-        // A card that was reset has lost its addresses too, so to bring its link up is not enough.
-        let defect = Defect::Disabled(name.clone());
-        Words::new(format!("{node} {name} is disabled")).step(Step::reload_or_look(
-            world,
-            node,
-            Some(&defect),
-            name,
-        ))
-    } else if outage.other_end.is_some() {
+    let mut words = if outage.other_end.is_some() && !is_disabled {
         let ends = enumerated(ends.iter().map(|(node, name)| format!("{node} {name}")));
         Words::new(format!("the cable between {ends} is down"))
             .look("Check that cable at both ends.")
     } else {
         let state = match (outage.has_carrier, outage.was_seen_up) {
+            _ if is_disabled => "is disabled",
             (true, _) => "is not used by its bond",
             (false, true) => "lost link",
             (false, false) => "has no link",
         };
-        Words::new(format!("{node} {name} {state}")).step(check_cables(
-            world,
-            node,
-            std::slice::from_ref(name),
-        ))
+        let step = check_cables(world, node, std::slice::from_ref(name));
+        Words::new(format!("{node} {name} {state}")).step(step)
     };
 
     for (node, name) in ends {
@@ -203,12 +192,9 @@ fn step(world: &World<'_>, node: &NodeName, name: &IfaceName, kind: &LinkFault) 
 fn check_cables(world: &World<'_>, node: &NodeName, ports: &[IfaceName]) -> Step {
     let mut links = ports.iter().filter_map(|port| world.node(node)?.link(port));
     if let Some(link) = links.find(|link| link.admin_up == Some(false)) {
-        return Step::reload_or_look(
-            world,
-            node,
-            Some(&Defect::Disabled(link.name.clone())),
-            &link.name,
-        );
+        // A card that was reset has lost its addresses too, so to bring its link up is not enough.
+        let defect = Defect::Disabled(link.name.clone());
+        return Step::reload_or_look(world, node, Some(&defect), &link.name);
     }
 
     let ports = enumerated(ports.iter().map(|port| name_port(world, node, port)));

@@ -56,65 +56,45 @@ pub fn unmatched_route(pattern: &str) -> Words {
 
 /// Describes the worst that is wrong with an agent.
 fn agent(node: &str, record: &AgentRecord) -> Words {
-    let mut troubles = Vec::new();
+    let mut topics = Vec::from_iter(record.unreadable.iter().map(|it| it.key().to_owned()));
+    if record.unexpected_families() > 0 {
+        topics.push(counted(record.unexpected_families(), "unknown topic"));
+    }
+
+    let failed = |cause| Words::failed(format!("the agent on {node} needs attention"), cause);
     if let Some(rival) = &record.rival {
         let result = match rival.is_ignored {
             true => "which no other node confirms",
             false => "which stops all verdicts",
         };
-        troubles.push((
-            format!(
-                "it names collector {} (epoch {}) as the one in charge, {result}",
-                rival.id, rival.epoch
-            ),
-            format!("Make sure that only one collector runs, and check the agent on {node}."),
-        ));
-    }
-    if record.is_unanswered {
-        troubles.push((
-            String::from("it gets no answer from the collector"),
-            format!("Check the route and the firewall from the collector to {node}."),
-        ));
-    }
-    if let Some(name) = &record.other_cluster_name {
-        troubles.push((format!("it calls its cluster {name:?}"), format!(
+        let (id, epoch) = (&rival.id, rival.epoch);
+        let cause =
+            format!("it names collector {id} (epoch {epoch}) as the one in charge, {result}");
+        failed(cause).look(format!(
+            "Make sure that only one collector runs, and check the agent on {node}."
+        ))
+    } else if record.is_unanswered {
+        failed("it gets no answer from the collector".to_owned()).look(format!(
+            "Check the route and the firewall from the collector to {node}."
+        ))
+    } else if let Some(name) = &record.other_cluster_name {
+        failed(format!("it calls its cluster {name:?}")).look(format!(
             "If the cluster was renamed, run `quorate-collector rename-cluster`. If not, check the agent on {node}."
-        )));
-    }
-
-    let mut topics = Vec::from_iter(
-        record
-            .unreadable
-            .iter()
-            .map(|family| family.key().to_owned()),
-    );
-    if record.unexpected_families() > 0 {
-        topics.push(counted(record.unexpected_families(), "unknown topic"));
-    }
-    if !topics.is_empty() {
+        ))
+    } else if !topics.is_empty() {
         let older = match record.newer_version {
             Some(_) => "the collector".to_owned(),
             None => format!("the agent on {node}"),
         };
-        troubles.push((
-            format!(
-                "its data on {} is not in the collector's format",
-                enumerated(topics)
-            ),
-            format!("Upgrade {older}: run `quorate install` with the newest packages."),
-        ));
+        let topics = enumerated(topics);
+        let cause = format!("its data on {topics} is not in the collector's format");
+        failed(cause).look(format!(
+            "Upgrade {older}: run `quorate install` with the newest packages."
+        ))
+    } else {
+        let events = counted(record.lost_events, "event");
+        failed(format!("it has lost {events} since it started")).look(format!(
+            "`journalctl -u quorate-agent` on {node} shows why events were lost."
+        ))
     }
-
-    if record.lost_events > 0 {
-        troubles.push((
-            format!(
-                "it has lost {} since it started",
-                counted(record.lost_events, "event")
-            ),
-            format!("`journalctl -u quorate-agent` on {node} shows why events were lost."),
-        ));
-    }
-
-    let (cause, step) = troubles.into_iter().next().unwrap_or_default();
-    Words::failed(format!("the agent on {node} needs attention"), cause).look(step)
 }

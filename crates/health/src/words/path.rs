@@ -211,15 +211,8 @@ fn narrow(fault: &PathFault, bytes: u32) -> Words {
 }
 
 fn describe_detour(place: &Place, detour: &Detour) -> Words {
-    let (
-        node,
-        Detour {
-            address,
-            home,
-            used,
-            ..
-        },
-    ) = (nodes(place), detour);
+    let node = nodes(place);
+    let (address, home, used) = (detour.address, &detour.home, &detour.used);
     if detour.is_duplicate {
         return Words::new(format!(
             "{node} has the subnet of {address} on both {home} and {used}"

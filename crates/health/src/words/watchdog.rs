@@ -5,7 +5,7 @@ use facts::name::list::listed;
 use facts::report::read_error::{ReadError, ReadErrorKind};
 
 use super::presence::COROSYNC_LOG;
-use super::{Loss, News, Step, Words, time_of_day};
+use super::{Loss, News, Words, time_of_day};
 use crate::element::Element;
 use crate::fault::{Stall, WatchdogFault};
 use crate::world::reset::Reset;
@@ -45,7 +45,7 @@ pub fn describe(at: &Element, fault: &WatchdogFault) -> Words {
             );
             Words::new(format!("the HA watchdog of {name} {state}"))
                 .seen(line)
-                .step(Step::Wait(wait))
+                .wait(wait)
         }
         Stall::LostLock => Words::new(format!("the HA manager on {name} has lost its lock"))
             .in_short(format!("pve-ha-lrm on {name} has lost its lock"))
@@ -107,18 +107,16 @@ fn describe_corosync(
                 Loss::Node,
                 format!("{name} stopped reporting, and its reset was due at about {due}"),
             )
-            .step(Step::Wait(format!(
+            .wait(format!(
                 "Check the console of {name} if it is not back within minutes."
-            )))
-    } else if fault.exit_reason.is_some() {
-        // It has said why it exits, and would do so again.
-        words
-            .harm(Loss::Node, format!("{name} has no vote"))
-            .read(name, COROSYNC_LOG)
+            ))
     } else {
-        words
-            .harm(Loss::Node, format!("{name} has no vote"))
-            .run(name, command)
+        let words = words.harm(Loss::Node, format!("{name} has no vote"));
+        match fault.exit_reason {
+            // It has said why it exits, and would do so again.
+            Some(_) => words.read(name, COROSYNC_LOG),
+            None => words.run(name, command),
+        }
     };
     words
         .seen(format!("corosync {state}"))

@@ -44,39 +44,34 @@ pub(super) fn describe(world: &World<'_>, mismatches: &[MtuMismatch]) -> Words {
 }
 
 fn describe_one(world: &World<'_>, mismatch: &MtuMismatch) -> Words {
-    let has = |mtu: &InterfaceMtu| format!("{} {} has MTU {}", mtu.node, mtu.name, mtu.bytes);
-    match mismatch {
+    let (mtu, top, wanted, reason) = match mismatch {
         MtuMismatch::Stacked { mtu, upper } => {
-            let cause = format!(
-                "{}, but {} above it has {}",
-                has(mtu),
-                upper.name,
-                upper.bytes
-            );
-            restoring(world, Words::new(cause), mtu, &mtu.name, upper.bytes)
+            let reason = format!("{} above it has", upper.name);
+            (mtu, &mtu.name, upper.bytes, reason)
         }
         MtuMismatch::Guest {
             mtu,
             wanted_bytes,
             guest,
             ..
-        } => {
-            let cause = format!("{}, but guest {guest} sends {wanted_bytes}", has(mtu));
-            let words = Words::new(cause);
-            restoring(world, words, mtu, &mtu.name, *wanted_bytes)
-        }
+        } => (
+            mtu,
+            &mtu.name,
+            *wanted_bytes,
+            format!("guest {guest} sends"),
+        ),
         MtuMismatch::Odd {
             mtu,
             top,
             usual_bytes,
             ..
-        } => {
-            let cause = format!("{}, but the other nodes use {usual_bytes}", has(mtu));
-            let words = Words::new(cause);
-            restoring(world, words, mtu, top, *usual_bytes)
-        }
-        MtuMismatch::Tie(segment) => tie(segment),
-    }
+        } => (mtu, top, *usual_bytes, "the other nodes use".to_owned()),
+        MtuMismatch::Tie(segment) => return tie(segment),
+    };
+
+    let (node, name, bytes) = (&mtu.node, &mtu.name, mtu.bytes);
+    let cause = format!("{node} {name} has MTU {bytes}, but {reason} {wanted}");
+    restoring(world, Words::new(cause), mtu, top, wanted)
 }
 
 /// Adds the step that gives `top`, and what it runs on, an MTU of `wanted` bytes.
@@ -106,18 +101,16 @@ fn restoring(
     let mut interfaces = Vec::new();
     for stanza in configured::interfaces(node) {
         let is_usual = stanza.mtu_bytes.unwrap_or(DEFAULT_MTU) == wanted;
-        let name = wrong
-            .iter()
-            .find(|name| name.as_str() == stanza.name && !is_usual);
-        let is_in_bond = |name| {
-            node.link(name)
-                .and_then(|it| node.link(it.master.as_ref()?))
-                .is_some_and(|it| !it.is_bridge())
-        };
-        interfaces.extend(
-            name.filter(|name| !is_in_bond(name))
-                .map(|name| (*name).clone()),
-        );
+        if let Some(&name) = wrong.iter().find(|name| name.as_str() == stanza.name)
+            && !is_usual
+        {
+            let master = node
+                .link(name)
+                .and_then(|it| node.link(it.master.as_ref()?));
+            if master.is_none_or(|master| master.is_bridge()) {
+                interfaces.push(name.clone());
+            }
+        }
     }
 
     let words = words.step(match interfaces.is_empty() {

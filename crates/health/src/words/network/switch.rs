@@ -28,19 +28,18 @@ pub(super) fn describe(switch: &Element, fault: &SwitchFault) -> Words {
         words = words.seen_on(node, family, format!("{port}: {state}"));
     }
 
+    words = words.recovers_as(format!("{switch} is back"));
     words = match fault.symptom {
         SwitchSymptom::Unidentified => words
             .recovers_as("the links are back")
             .look("Check the power of their switch."),
         SwitchSymptom::SomeLinksLost { .. }
         | SwitchSymptom::Flaps
-        | SwitchSymptom::LacpUnanswered => words
-            .recovers_as(format!("{switch} is back"))
-            .look(format!("Look at the console and the log of {switch}.")),
+        | SwitchSymptom::LacpUnanswered => {
+            words.look(format!("Look at the console and the log of {switch}."))
+        }
         SwitchSymptom::AllLinksLost | SwitchSymptom::MostLinksLost | SwitchSymptom::NodesSilent => {
-            words
-                .recovers_as(format!("{switch} is back"))
-                .look(format!("Check the power of {switch}."))
+            words.look(format!("Check the power of {switch}."))
         }
     };
 
