@@ -23,6 +23,9 @@ const MAX_STORAGES: usize = 256;
 
 pub(crate) type ItemId = usize;
 
+/// A failure whose part has been looked up.
+pub(crate) type Known = (ItemId, FailureMode);
+
 #[derive(Debug, Clone)]
 pub(crate) struct Item {
     pub(crate) part: Element,
@@ -172,6 +175,12 @@ impl Catalog {
         }
     }
 
+    /// Returns the items of these failures, each with the way in which it fails.
+    pub(crate) fn items_of(&self, failed: &[Known]) -> impl Iterator<Item = (&Item, FailureMode)> {
+        let failed = failed.iter();
+        failed.filter_map(|&(id, mode)| Some((self.items.get(id)?, mode)))
+    }
+
     /// Finds a switch by its id or its label. Returns its item, its id and its label.
     fn find_switch(&self, asked: &str) -> Option<(ItemId, &str, &str)> {
         for (index, item) in self.items.iter().enumerate() {
@@ -185,20 +194,13 @@ impl Catalog {
     }
 
     /// Translates failed items into the nodes, ports, VLANs and servers that fail in the graph.
-    pub(crate) fn failures(
-        &self,
-        topology: &Topology,
-        failed: &[(ItemId, FailureMode)],
-    ) -> Failures {
+    pub(crate) fn failures(&self, topology: &Topology, failed: &[Known]) -> Failures {
         let mut failures = Failures::default();
         let mut switches = Vec::new();
-        for (id, mode) in failed {
+        for (Item { part, .. }, mode) in self.items_of(failed) {
             let mode = match mode {
                 FailureMode::Down => PortFailure::NoCarrier,
                 FailureMode::Mute => PortFailure::NoTraffic,
-            };
-            let Some(part) = self.items.get(*id).map(|item| &item.part) else {
-                continue;
             };
             match part {
                 Element::Node(node) => drop(failures.nodes.insert(node.clone())),
@@ -239,12 +241,8 @@ fn fail_switches(
         }
     }
 
-    let mut ids = BTreeSet::new();
-    for (part, _) in switches {
-        if let Element::Switch(name) = part {
-            ids.extend(topology.switches.keys().find(|id| id.0 == *name));
-        }
-    }
+    let mut ids = BTreeSet::from_iter(topology.switches.keys());
+    ids.retain(|id| failure_of(&Element::Switch(id.0.clone()), switches).is_some());
     topology.fail_servers(&ids, failures);
 }
 
@@ -266,10 +264,9 @@ fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
 fn port_failure(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
     match switch {
         SwitchOf::None => None,
-        SwitchOf::Known(id) => failure_of_switch(id, failed),
-        SwitchOf::System(id) => {
-            failure_of_system(id, failed).or_else(|| unknown_switch_failure(failed))
-        }
+        SwitchOf::Known(id) => failure_of(&Element::Switch(id.0.clone()), failed),
+        SwitchOf::System(id) => failure_of(&Element::LacpSystem(id.0.clone()), failed)
+            .or_else(|| unknown_switch_failure(failed)),
         SwitchOf::OneOf(ids) => failure_of_one_of(ids, failed),
         SwitchOf::Unknown => unknown_switch_failure(failed),
     }
@@ -278,31 +275,13 @@ fn port_failure(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option
 /// Returns how a port is affected that is plugged into one of these switches. It fails for certain
 /// only if there are several, and all of them fail.
 fn failure_of_one_of(ids: &[SwitchId], failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
-    let mut mildest = PortFailure::NoCarrier;
-    let mut count = 0;
-    for failure in ids.iter().filter_map(|id| failure_of_switch(id, failed)) {
-        mildest = mildest.min(failure);
-        count += 1;
+    let switches = ids.iter().map(|id| Element::Switch(id.0.clone()));
+    let failures = Vec::from_iter(switches.filter_map(|switch| failure_of(&switch, failed)));
+    let mildest = *failures.iter().min()?;
+    match failures.len() > 1 && failures.len() == ids.len() {
+        true => Some(mildest),
+        false => Some(PortFailure::Possible),
     }
-
-    if count > 1 && count == ids.len() {
-        return Some(mildest);
-    }
-    (count > 0).then_some(PortFailure::Possible)
-}
-
-fn failure_of_system(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
-    worst_failure(
-        failed,
-        |part| matches!(part, Element::LacpSystem(system) if *system == id.0),
-    )
-}
-
-fn failure_of_switch(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
-    worst_failure(
-        failed,
-        |part| matches!(part, Element::Switch(name) if *name == id.0),
-    )
 }
 
 /// Returns how a port with an unknown switch is affected: it may be plugged into any that fails.
@@ -311,14 +290,12 @@ fn unknown_switch_failure(failed: &[(&Element, PortFailure)]) -> Option<PortFail
         .iter()
         .any(|(part, _)| matches!(part, Element::Switch(_)));
     let possible = has_switch.then_some(PortFailure::Possible);
-    worst_failure(failed, |part| *part == Element::UnknownSwitches).or(possible)
+    failure_of(&Element::UnknownSwitches, failed).or(possible)
 }
 
-fn worst_failure(
-    failed: &[(&Element, PortFailure)],
-    applies: impl Fn(&Element) -> bool,
-) -> Option<PortFailure> {
-    let hits = failed.iter().filter(|(part, _)| applies(part));
+/// Returns the worst way in which a part fails.
+fn failure_of(part: &Element, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    let hits = failed.iter().filter(|(other, _)| *other == part);
     hits.map(|(_, mode)| *mode).max()
 }
 

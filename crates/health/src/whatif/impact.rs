@@ -4,8 +4,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::WhatIf;
-use super::catalog::ItemId;
-use super::failure::FailureMode;
+use super::catalog::Known;
 use super::mask::NodeMask;
 use super::present::MAX_LINKS;
 use crate::element::Element;
@@ -131,7 +130,7 @@ impl Impact {
 
 impl WhatIf {
     /// Translates the failed parts into failures of the graph's elements.
-    pub fn failures(&self, failed: &[(ItemId, FailureMode)]) -> Failures {
+    pub fn failures(&self, failed: &[Known]) -> Failures {
         let mut failures = self.catalog.failures(&self.topology, failed);
         failures.nodes.retain(|node| !self.absent.contains(node));
         failures.absent.clone_from(&self.absent);
@@ -152,7 +151,7 @@ impl WhatIf {
 
     /// Evaluates the failed parts in the graph, and sorts the effects into those on corosync, on
     /// the qdevice and on other needs.
-    pub(super) fn impact(&self, failed: &[(ItemId, FailureMode)]) -> Impact {
+    pub(super) fn impact(&self, failed: &[Known]) -> Impact {
         let failures = self.failures(failed);
         let mut impact = self.impact_on_untraced(&failures);
         let mut losses = BTreeMap::new();
@@ -191,16 +190,9 @@ impl WhatIf {
     }
 
     /// Returns the effects of failed storages. A volume group fails with the storage that it is on.
-    fn failed_storages(
-        &self,
-        failed: &[(ItemId, FailureMode)],
-        failures: &Failures,
-    ) -> Vec<Effect<'_>> {
+    fn failed_storages(&self, failed: &[Known], failures: &Failures) -> Vec<Effect<'_>> {
         let mut ids = Vec::new();
-        for item in failed
-            .iter()
-            .filter_map(|(id, _)| self.catalog.items.get(*id))
-        {
+        for (item, _) in self.catalog.items_of(failed) {
             if let Element::Storage(id) = &item.part {
                 ids.push(id);
             }

@@ -45,7 +45,7 @@ pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Regrouping};
 pub use present::NotKnown;
 pub use unplaced::UnplacedServers;
 
-use catalog::{Catalog, ItemId};
+use catalog::{Catalog, Known};
 use present::Present;
 
 /// The minimum time from corosync reporting a loss of quorum until a node with an active HA
@@ -104,8 +104,7 @@ impl WhatIf {
 
         let mut absent = BTreeSet::new();
         for (place, name) in present.names.iter().enumerate() {
-            let is_reporting = graph.is_current(name);
-            if !is_reporting && !present.is_member(place) {
+            if !graph.is_current(name) && !present.is_member(place) {
                 absent.insert(name.clone());
             }
         }
@@ -152,10 +151,7 @@ impl WhatIf {
     }
 
     /// Looks up the parts that a set of failures names, each once. Fails if one does not exist.
-    pub fn failed(
-        &mut self,
-        failure_set: &FailureSet,
-    ) -> Result<Vec<(ItemId, FailureMode)>, UnknownName> {
+    pub fn failed(&mut self, failure_set: &FailureSet) -> Result<Vec<Known>, UnknownName> {
         let mut failed = Vec::new();
         for failure in &failure_set.failures {
             let found = self.catalog.find(&failure.part);

@@ -163,12 +163,12 @@ impl WhatIf {
     /// Turns a simulation's raw result into an outcome with node names and sentences.
     pub(super) fn outcome(&self, result: &SimulationResult) -> Outcome {
         let mut failures = Vec::new();
-        for &(id, mode) in &result.failed {
-            let part = self.catalog.items.get(id).map(|item| item.part.clone());
-            failures.extend(part.map(|part| Failure { part, mode }));
+        for (item, mode) in self.catalog.items_of(&result.failed) {
+            let part = item.part.clone();
+            failures.push(Failure { part, mode });
         }
 
-        let mut outcome = Outcome {
+        Outcome {
             failures,
             premise: self.premise(result),
             harm: self.worst_harm(result),
@@ -184,11 +184,9 @@ impl WhatIf {
             not_checked: self.not_checked(&self.failed_parts(result)),
             fencing: self.fencing(result),
             regrouping: self.regrouping(result),
-            trace: Vec::new(),
+            trace: self.explanation(result),
             unknown: self.missing_information(result),
-        };
-        outcome.trace = self.explanation(result, &outcome);
-        outcome
+        }
     }
 
     fn named_partitions(&self, result: &SimulationResult) -> Vec<Partition> {
@@ -250,9 +248,7 @@ impl WhatIf {
     /// Returns the nodes that their HA watchdog resets, or might, because they lose quorum or
     /// regroup too slowly.
     pub(super) fn fencing(&self, result: &SimulationResult) -> Vec<Fencing> {
-        let slow = self
-            .regrouping(result)
-            .is_some_and(|regrouping| regrouping.is_dangerous);
+        let slow = self.regroups_too_slowly(result);
         let mut fencing = Vec::new();
         for partition in &result.partitions {
             let loses =
@@ -262,13 +258,10 @@ impl WhatIf {
             }
 
             for place in partition.nodes.iter() {
-                let armed = self
-                    .present
-                    .armed
-                    .get(place)
-                    .copied()
-                    .unwrap_or(Armed::Unknown);
-                if let Some(node) = self.name(place).filter(|_| armed != Armed::No) {
+                if let Some(node) = self.name(place)
+                    && let Some(&armed) = self.present.armed.get(place)
+                    && armed != Armed::No
+                {
                     fencing.push(Fencing {
                         node: node.clone(),
                         armed,
@@ -288,6 +281,10 @@ impl WhatIf {
         let reported_ms = self.present.regrouping_ms.unwrap_or_default();
         let left_s = WATCHDOG_MS.saturating_sub(reported_ms) / 1_000;
         u32::try_from(left_s).map_or(FENCES_AFTER_S, |left_s| left_s.min(FENCES_AFTER_S))
+    }
+
+    pub(super) fn regroups_too_slowly(&self, result: &SimulationResult) -> bool {
+        self.regrouping(result).is_some_and(|it| it.is_dangerous)
     }
 
     /// Returns the time that corosync needs to regroup. `None` unless a surviving membership loses

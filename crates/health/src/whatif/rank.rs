@@ -1,13 +1,10 @@
 //! The simulator's interface for ranking risks.
 
-use super::failure::FailureMode;
+use super::catalog::Known;
 use super::{Outcome, Rank, WhatIf};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::topology::ServicePlace;
-
-/// A failure, identified by the index of its part in [`WhatIf::parts`].
-pub(crate) type Known = (usize, FailureMode);
 
 impl WhatIf {
     pub(crate) fn id_of(&mut self, part: &Element) -> Option<usize> {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::catalog::Item;
 use super::failure::FailureMode;
 use super::mask::NodeMask;
-use super::outcome::Outcome;
 use super::simulation::{RawPartition, SimulationResult, UnknownReason};
 use super::{Certainty, LossGroup, NeedLoss, WhatIf};
 use crate::element::Element;
@@ -144,10 +144,8 @@ impl WhatIf {
         }
 
         let mut clauses = Vec::new();
-        for &(id, mode) in &result.failed {
-            if let Some(item) = self.catalog.items.get(id) {
-                clauses.push(failure_clause(&item.part, &item.label, mode));
-            }
+        for (item, mode) in self.catalog.items_of(&result.failed) {
+            clauses.push(failure_clause(&item.part, &item.label, mode));
         }
         clauses.join(" and ")
     }
@@ -441,10 +439,10 @@ impl WhatIf {
 
     /// Explains an outcome step by step, in complete sentences: paths, partitions, fencing and
     /// regrouping.
-    pub(super) fn explanation(&self, result: &SimulationResult, outcome: &Outcome) -> Vec<String> {
+    pub(super) fn explanation(&self, result: &SimulationResult) -> Vec<String> {
         let mut trace = Vec::new();
-        for (id, mode) in &result.failed {
-            trace.extend(self.failed_part_sentence(*id, *mode));
+        for (item, mode) in self.catalog.items_of(&result.failed) {
+            trace.extend(self.failed_part_sentence(item, mode));
         }
 
         for loss in self.lost_needs(result) {
@@ -453,7 +451,7 @@ impl WhatIf {
         for clause in self.lost_peer_clauses(result) {
             trace.push(clause + ".");
         }
-        trace.extend(self.lost_link_sentences(outcome));
+        trace.extend(self.lost_link_sentences(result));
 
         for partition in &result.partitions {
             let decided = match partition.vote.quorate {
@@ -472,7 +470,7 @@ impl WhatIf {
             trace.push(clause + ".");
         }
 
-        if let Some(regrouping) = outcome.regrouping {
+        if let Some(regrouping) = self.regrouping(result) {
             let mut words = format!(
                 "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
                 format_seconds(regrouping.ms)
@@ -483,15 +481,16 @@ impl WhatIf {
             trace.push(words);
         }
 
+        let gone = self.names(&result.removed);
         if let Some(ServicePlace::Node(node)) = &self.collector
-            && outcome.gone.contains(node)
+            && gone.contains(node)
         {
             trace.push(format!(
                 "The collector runs on {node} and goes down with it: monitoring stops."
             ));
         }
         if let Some(ServicePlace::Node(node)) = &self.qdevice
-            && outcome.gone.contains(node)
+            && gone.contains(node)
         {
             trace.push(format!(
                 "The qdevice runs on {node}: its votes are lost too."
@@ -501,32 +500,19 @@ impl WhatIf {
     }
 
     /// Describes the nodes that lose a corosync link, and then those that might.
-    fn lost_link_sentences(&self, outcome: &Outcome) -> Vec<String> {
+    fn lost_link_sentences(&self, result: &SimulationResult) -> Vec<String> {
         let mut sentences = Vec::new();
-        for loss in &outcome.networks {
-            let places = loss
-                .nodes
-                .iter()
-                .filter_map(|name| self.present.place(name));
-            let mask = NodeMask::from_places(places);
-            if !mask.is_empty() {
-                let have = by_number(mask.len(), "has", "have");
-                sentences.push(format!(
-                    "{} {have} no connection left on corosync link {}.",
-                    self.name_nodes(&mask),
-                    loss.link
-                ));
-            }
-        }
-
-        for loss in &outcome.networks {
-            if !loss.perhaps.is_empty() {
-                let places = loss
-                    .perhaps
-                    .iter()
-                    .filter_map(|name| self.present.place(name));
-                let who = self.name_nodes(&NodeMask::from_places(places));
-                sentences.push(format!("{who} might lose corosync link {}.", loss.link));
+        for perhaps in [false, true] {
+            for (index, state) in self.present.links.iter().enumerate() {
+                let nodes = self.nodes_losing_link(result, index, perhaps);
+                let loses = match (nodes.len(), perhaps) {
+                    (0, _) => continue,
+                    (_, true) => "might lose",
+                    (1, false) => "has no connection left on",
+                    (_, false) => "have no connection left on",
+                };
+                let (who, link) = (self.name_nodes(&nodes), state.link);
+                sentences.push(format!("{who} {loses} corosync link {link}."));
             }
         }
         sentences
@@ -534,8 +520,7 @@ impl WhatIf {
 
     /// Describes the ports of a failed switch, or how a bond notices a mute interface. `None` for
     /// other parts.
-    fn failed_part_sentence(&self, id: usize, mode: FailureMode) -> Option<String> {
-        let item = self.catalog.items.get(id)?;
+    fn failed_part_sentence(&self, item: &Item, mode: FailureMode) -> Option<String> {
         let Element::Switch(switch) = &item.part else {
             let waits = matches!(item.part, Element::Iface(..)) && mode == FailureMode::Mute;
             return waits.then(|| {
@@ -605,11 +590,8 @@ impl WhatIf {
     }
 
     pub(super) fn failed_parts(&self, result: &SimulationResult) -> Vec<&Element> {
-        let items = result
-            .failed
-            .iter()
-            .filter_map(|(id, _)| self.catalog.items.get(*id));
-        items.map(|item| &item.part).collect()
+        let items = self.catalog.items_of(&result.failed);
+        items.map(|(item, _)| &item.part).collect()
     }
 
     /// Explains why paths cannot be followed to their ports.

@@ -5,8 +5,7 @@
 //! not guess. A link or the qdevice's vote can be unknown, so each result has two ranks: the
 //! certain one, and the one if everything unknown turns out badly.
 
-use super::catalog::ItemId;
-use super::failure::FailureMode;
+use super::catalog::Known;
 use super::impact::Impact;
 use super::mask::NodeMask;
 use super::outcome::Rank;
@@ -43,7 +42,7 @@ pub(crate) enum UnknownReason {
 
 #[derive(Debug, Clone)]
 pub(crate) struct SimulationResult {
-    pub(crate) failed: Vec<(ItemId, FailureMode)>,
+    pub(crate) failed: Vec<Known>,
     pub(crate) removed: NodeMask,
     pub(crate) affected: Impact,
     pub(crate) partitions: Vec<RawPartition>,
@@ -63,14 +62,11 @@ enum DeviceVote {
 
 impl WhatIf {
     /// Computes the partitions that remain after these failures, their quorum, and the severity.
-    pub(crate) fn simulate_failures(
-        &mut self,
-        failed: &[(ItemId, FailureMode)],
-    ) -> SimulationResult {
+    pub(crate) fn simulate_failures(&mut self, failed: &[Known]) -> SimulationResult {
         let mut removed = NodeMask::default();
-        for (id, _) in failed {
+        for (item, _) in self.catalog.items_of(failed) {
             // A node outside all memberships cannot be lost again.
-            if let Some(place) = self.catalog.items.get(*id).and_then(|item| item.place)
+            if let Some(place) = item.place
                 && self.present.is_member(place)
             {
                 removed.set(place);
@@ -203,7 +199,7 @@ impl WhatIf {
         membership: usize,
         nodes: &NodeMask,
         groups: &[(usize, ReachableGroup)],
-        failed: &[(ItemId, FailureMode)],
+        failed: &[Known],
         removed: &NodeMask,
         affected: &Impact,
     ) -> DeviceVote {
@@ -219,11 +215,9 @@ impl WhatIf {
         }
 
         let host = self.qdevice_host();
-        let mut items = failed
-            .iter()
-            .filter_map(|(id, _)| self.catalog.items.get(*id));
+        let mut items = self.catalog.items_of(failed);
         if before.with_qdevice.and(nodes).is_empty()
-            || items.any(|item| item.part == Element::Qdevice)
+            || items.any(|(item, _)| item.part == Element::Qdevice)
             || host.is_some_and(|host| removed.has(host))
             || affected.qdevice_down.holds(nodes)
         {
@@ -306,9 +300,7 @@ impl WhatIf {
             }
         }
 
-        let is_slow = self
-            .regrouping(result)
-            .is_some_and(|regrouping| regrouping.is_dangerous);
+        let is_slow = self.regroups_too_slowly(result);
         for partition in &result.partitions {
             if !partition.is_changed || partition.had_quorum == Some(false) {
                 continue;

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::catalog::ItemId;
-use super::{FailureMode, NeedLoss, WhatIf};
+use super::catalog::Known;
+use super::{NeedLoss, WhatIf};
 use crate::element::Element;
 use crate::element::purpose::{self, Purpose};
 use crate::topology::{Need, PathState};
@@ -47,14 +47,9 @@ impl fmt::Display for UnplacedServers {
 impl WhatIf {
     /// Returns the storages and gateways that nodes would also lose if their servers, whose switch
     /// is unknown, are plugged into a failed switch.
-    pub(crate) fn unplaced_servers(
-        &self,
-        failed: &[(ItemId, FailureMode)],
-    ) -> Option<UnplacedServers> {
-        let switch = failed
-            .iter()
-            .filter_map(|(id, _)| self.catalog.items.get(*id))
-            .find(|item| matches!(item.part, Element::Switch(_)))?;
+    pub(crate) fn unplaced_servers(&self, failed: &[Known]) -> Option<UnplacedServers> {
+        let mut items = self.catalog.items_of(failed);
+        let (switch, _) = items.find(|(item, _)| matches!(item.part, Element::Switch(_)))?;
         let (graph, failures) = (&self.topology.graph, self.failures(failed));
 
         let mut losses: BTreeMap<&Purpose, NeedLoss> = BTreeMap::new();
