@@ -39,6 +39,7 @@ pub use flood::Surplus;
 pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
 pub use monitoring::{AgentRecord, CollectorRecord, FailingReceiver, Monitoring, RivalCollector};
+pub(crate) use node::SingleFact;
 pub use node::{HeldFact, Node, NodeFacts};
 pub use outage::{PortOutage, ServerReply};
 pub use past::{

@@ -42,6 +42,15 @@ pub struct NodeFacts {
     pub facts: Arc<BTreeMap<Family, HeldFact>>,
 }
 
+/// A fact or none, with typed access to its value.
+pub(crate) struct SingleFact<'a>(pub(crate) Option<&'a Fact>);
+
+impl Facts for SingleFact<'_> {
+    fn fact(&self, _: Family) -> Option<&Fact> {
+        self.0
+    }
+}
+
 /// Exposes the latest facts, however old they are. [`FreshNode`](super::FreshNode) hides stale ones.
 impl Facts for NodeFacts {
     fn fact(&self, family: Family) -> Option<&Fact> {

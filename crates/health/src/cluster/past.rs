@@ -26,7 +26,7 @@ use facts::network::lldp::Neighbour;
 use facts::proxmox::ceph::Ceph;
 use facts::proxmox::ha::{Ha, HaNodeState, LrmState};
 use facts::report::read_error::ReadErrorKind;
-use facts::report::{Facts as _, Family};
+use facts::report::{Fact, Facts, Family};
 use facts::system::host::{HostLoad, PortTraffic};
 use facts::system::power::{PowerState, ShutdownKind};
 
@@ -86,10 +86,7 @@ impl Counter {
         if newest.is_some_and(|sample| at_ms < sample.at_ms.saturating_add(SAMPLE_EVERY_MS)) {
             return;
         }
-        if self.samples.len() == MAX_SAMPLES {
-            self.samples.pop_front();
-        }
-        self.samples.push_back(Sample { at_ms, count });
+        push_within(&mut self.samples, MAX_SAMPLES, Sample { at_ms, count });
     }
 
     /// Returns when the counter was last seen to rise.
@@ -124,10 +121,7 @@ pub struct TransitionTimes {
 impl TransitionTimes {
     /// Records a state change at the current time, and drops the oldest one if the list is full.
     fn record(&mut self, now: Now) {
-        if self.at_ms.len() == MAX_TRANSITIONS {
-            self.at_ms.pop_front();
-        }
-        self.at_ms.push_back(now.mono_ms);
+        push_within(&mut self.at_ms, MAX_TRANSITIONS, now.mono_ms);
     }
 
     fn is_empty(&self) -> bool {
@@ -368,10 +362,7 @@ impl PortPast {
         if newest.is_some_and(|sample| at_ms.saturating_sub(sample.at_ms) < SAMPLE_EVERY_MS / 2) {
             return;
         }
-        if self.overflows.len() == MAX_SAMPLES {
-            self.overflows.pop_front();
-        }
-        self.overflows.push_back(Sample { at_ms, count });
+        push_within(&mut self.overflows, MAX_SAMPLES, Sample { at_ms, count });
     }
 }
 
@@ -655,62 +646,45 @@ impl NodePast {
         self.learn_ceph(before, seen);
         self.learn_settings(before, seen, now);
 
-        if has_new_fact(Family::Links, before, seen)
-            && let Some(links) = seen.links()
-        {
-            let was = before.known_links();
-            self.learn_links(was, links, now);
+        let new = NewFacts { before, seen };
+        let is_new = |family| new.fact(family).is_some();
+        if let Some(links) = new.links() {
+            self.learn_links(before.known_links(), links, now);
         }
-        if has_new_fact(Family::Bridges, before, seen)
-            && let (Some(was), Some(is)) = (before.bridges(), seen.bridges())
-        {
+        if let (Some(was), Some(is)) = (before.bridges(), new.bridges()) {
             self.learn_bridges(was, is, now);
         }
-        if has_new_fact(Family::Bonds, before, seen)
-            && let Some(bonds) = seen.bonds()
-        {
+        if let Some(bonds) = new.bonds() {
             self.learn_bonds(bonds, now);
         }
-        if has_new_fact(Family::Bonds, before, seen)
-            || has_new_fact(Family::Interfaces, before, seen)
-        {
+        if is_new(Family::Bonds) || is_new(Family::Interfaces) {
             self.learn_bond_modes(before, seen, now);
         }
-        if has_new_fact(Family::Lldp, before, seen)
-            && let Some(neighbours) = seen.lldp()
-        {
+        if let Some(neighbours) = new.lldp() {
             self.learn_switches(neighbours, now);
         }
-        if has_new_fact(Family::Host, before, seen)
-            && let (Some(was), Some(is)) = (before.host(), seen.host())
-        {
+        if let (Some(was), Some(is)) = (before.host(), new.host()) {
             self.learn_traffic(was, is, seen, now);
         }
-        if has_new_fact(Family::Host, before, seen) || has_new_fact(Family::Tests, before, seen) {
+        if is_new(Family::Host) || is_new(Family::Tests) {
             self.learn_congestion(seen, now);
         }
-        if has_new_fact(Family::Tests, before, seen) {
+        if is_new(Family::Tests) {
             self.learn_answers(seen);
         }
 
-        if has_new_fact(Family::Guests, before, seen)
-            && let Some(guests) = seen.guests()
-        {
+        if let Some(guests) = new.guests() {
             self.awaited.learn_guests(guests, self.going_down.is_some());
         }
         self.learn_guest_traffic(before, seen, now);
-        if has_new_fact(Family::Corosync, before, seen) {
+        if is_new(Family::Corosync) {
             self.learn_quorum(before, seen, now);
             self.learn_corosync_restart(seen, now);
         }
-        if has_new_fact(Family::Cmap, before, seen)
-            && let Some(cmap) = seen.cmap()
-        {
+        if let Some(cmap) = new.cmap() {
             self.learn_knet(before.cmap(), cmap, now);
         }
-        if has_new_fact(Family::Ha, before, seen)
-            && let Some(ha) = seen.ha()
-        {
+        if let Some(ha) = new.ha() {
             self.learn_ha(ha, now);
         }
     }
@@ -721,7 +695,7 @@ impl NodePast {
             Some(_) => Family::GuestTraffic,
             None => Family::GuestPorts,
         };
-        if has_new_fact(history, before, seen) {
+        if (NewFacts { before, seen }).fact(history).is_some() {
             self.card_histories.learn(seen, now.mono_ms);
             self.heard.learn(seen, now.mono_ms);
         }
@@ -730,14 +704,6 @@ impl NodePast {
         {
             self.filter_dropped_ms = Some(now.mono_ms);
         }
-    }
-
-    /// Returns the history of a port, or `None` if there is no room for a new one.
-    fn port_mut(&mut self, name: &IfaceName) -> Option<&mut PortPast> {
-        if self.ports.len() >= MAX_REMEMBERED && !self.ports.contains_key(name) {
-            return None;
-        }
-        Some(self.ports.entry(name.clone()).or_default())
     }
 
     /// Records when the node stopped reporting, and when it came back.
@@ -782,16 +748,13 @@ impl NodePast {
             return;
         }
 
+        let new = NewFacts { before, seen };
         for family in settings::FAMILIES {
-            if has_new_fact(family, before, seen)
-                && let (Some(was), Some(is)) = (before.fact(family), seen.fact(family))
-            {
+            if let (Some(was), Some(is)) = (before.fact(family), new.fact(family)) {
                 self.add_changes(settings::changes(was, is, now.unix_ms));
             }
         }
-        if has_new_fact(Family::Routes, before, seen)
-            && let (Some(was), Some(is)) = (before.routes(), seen.routes())
-        {
+        if let (Some(was), Some(is)) = (before.routes(), new.routes()) {
             self.add_changes(settings::route_changes(was, is, now.unix_ms));
         }
     }
@@ -942,7 +905,7 @@ impl NodePast {
     /// Updates each interface's history of speed, carrier and errors.
     fn learn_links(&mut self, was: &[Link], links: &[Link], now: Now) {
         for link in links {
-            let Some(port) = self.port_mut(&link.name) else {
+            let Some(port) = remembered(&mut self.ports, link.name.clone()) else {
                 continue;
             };
             port.best_speed_mbps = port.best_speed_mbps.max(link.speed_mbps);
@@ -1036,11 +999,9 @@ impl NodePast {
     /// Records each bond's highest port count, its failovers and its LACP partners.
     fn learn_bonds(&mut self, bonds: &[Bond], now: Now) {
         for bond in bonds {
-            if self.bonds.len() >= MAX_REMEMBERED && !self.bonds.contains_key(&bond.name) {
+            let Some(past) = remembered(&mut self.bonds, bond.name.clone()) else {
                 continue;
-            }
-
-            let past = self.bonds.entry(bond.name.clone()).or_default();
+            };
             past.most_ports = past.most_ports.max(bond.slaves.len());
             if let Some(active) = &bond.active_slave {
                 let was = past.active.replace(active.clone());
@@ -1052,7 +1013,7 @@ impl NodePast {
             for port in &bond.slaves {
                 if let Some(partner) = &port.partner_mac
                     && !partner.is_zero()
-                    && let Some(past) = self.port_mut(&port.name)
+                    && let Some(past) = remembered(&mut self.ports, port.name.clone())
                 {
                     past.lacp_partner = Some(partner.clone());
                 }
@@ -1086,7 +1047,7 @@ impl NodePast {
             .collect();
         for port in ports {
             if let Some((id, name)) = facts::network::lldp::chassis_on(neighbours, port)
-                && let Some(past) = self.port_mut(port)
+                && let Some(past) = remembered(&mut self.ports, port.clone())
             {
                 let switch = neighbours.iter().find(|neighbour| {
                     neighbour.interface.as_ref() == Some(port)
@@ -1118,19 +1079,13 @@ impl NodePast {
         }
 
         for (key, _) in cmap.entries() {
-            let Some(link) = key
-                .strip_suffix(".connected")
-                .filter(|link| link.starts_with("stats.knet."))
-            else {
-                continue;
-            };
-
-            let before = was.and_then(|was| was.count(key));
-            if before.is_some_and(|before| Some(before) != cmap.count(key)) {
-                if self.knet.len() >= MAX_REMEMBERED && !self.knet.contains_key(link) {
-                    continue;
-                }
-                self.knet.entry(link.to_owned()).or_default().record(now);
+            if let Some(link) = key.strip_suffix(".connected")
+                && link.starts_with("stats.knet.")
+                && let Some(before) = was.and_then(|was| was.count(key))
+                && Some(before) != cmap.count(key)
+                && let Some(times) = remembered(&mut self.knet, link.to_owned())
+            {
+                times.record(now);
             }
         }
     }
@@ -1143,13 +1098,33 @@ impl GoingDown {
     }
 }
 
-/// Whether `seen` has another fact of this family than `before`.
-fn has_new_fact(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
-    let Some(is) = seen.facts.get(&family) else {
-        return false;
-    };
-    let was = before.facts.get(&family);
-    was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact))
+/// Exposes only those facts of a report that the one before did not have.
+struct NewFacts<'a> {
+    before: &'a NodeFacts,
+    seen: &'a NodeFacts,
+}
+
+impl Facts for NewFacts<'_> {
+    fn fact(&self, family: Family) -> Option<&Fact> {
+        let is = &self.seen.facts.get(&family)?.fact;
+        let was = self.before.facts.get(&family);
+        was.is_none_or(|was| !Arc::ptr_eq(&was.fact, is))
+            .then_some(&**is)
+    }
+}
+
+/// Appends an item, and drops the oldest one if the list is full.
+fn push_within<T>(list: &mut VecDeque<T>, limit: usize, item: T) {
+    if list.len() == limit {
+        list.pop_front();
+    }
+    list.push_back(item);
+}
+
+/// Returns the history under this key, or `None` if there is no room for a new one.
+fn remembered<K: Ord, V: Default>(all: &mut BTreeMap<K, V>, key: K) -> Option<&mut V> {
+    let has_room = all.len() < MAX_REMEMBERED || all.contains_key(&key);
+    has_room.then(|| all.entry(key).or_default())
 }
 
 /// Returns why the node could not read this kind of fact, if it could not.

@@ -9,8 +9,8 @@ use super::directory::{Directory, GuestIndex, PeerNetwork, uses};
 use super::tested::Tested;
 use super::trace::{Tracer, guest_network, running_guests, storage_users};
 use super::{Need, PathState, Stack, cables};
-use crate::cluster::ConnectionState;
 use crate::cluster::{Cache, Cluster, FreshNode, GraphCache, HeldFact, Node, Now, limit_ms};
+use crate::cluster::{ConnectionState, SingleFact};
 use crate::element::purpose::Purpose;
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
@@ -718,41 +718,25 @@ fn usable_fact(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
 
 /// Whether two readings give the same graph. These facts change often in parts that it ignores.
 fn have_same_structure(one: &Fact, other: &Fact) -> bool {
-    fn both_known_and<T>(
-        one: &facts::report::reading::Reading<T>,
-        other: &facts::report::reading::Reading<T>,
-        is_same: impl Fn(&T, &T) -> bool,
-    ) -> bool {
-        let pair = one.known().zip(other.known());
-        pair.is_some_and(|(one, other)| is_same(one, other))
-    }
-
-    match (one, other) {
-        (Fact::Ha(one), Fact::Ha(other)) => both_known_and(one, other, |a, b| {
-            a.config == b.config && a.nodes().eq(b.nodes())
-        }),
-        (Fact::Bridges(one), Fact::Bridges(other)) => both_known_and(one, other, |a, b| {
-            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.has_same_settings(b))
-        }),
-        (Fact::Ovs(one), Fact::Ovs(other)) => both_known_and(one, other, |a, b| {
-            (&a.bridges, &a.bonds) == (&b.bridges, &b.bonds)
-        }),
-        (Fact::Boot(one), Fact::Boot(other)) => {
-            both_known_and(one, other, |a, b| boot_renames(a).eq(boot_renames(b)))
-        }
-        (Fact::Packages(one), Fact::Packages(other)) => both_known_and(one, other, |a, b| {
-            a.resolves_altnames() == b.resolves_altnames()
-        }),
-        (Fact::Ceph(one), Fact::Ceph(other)) => both_known_and(one, other, |a, b| {
-            (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
-        }),
-        (Fact::Storage(one), Fact::Storage(other)) => both_known_and(one, other, |a, b| {
-            (&a.configured, &a.iscsi_portals) == (&b.configured, &b.iscsi_portals)
-        }),
-        (Fact::Tasks(one), Fact::Tasks(other)) => both_known_and(one, other, |a, b| {
-            a.written_storages().eq(b.written_storages())
-        }),
-        _ => false,
+    let (one, other) = (SingleFact(Some(one)), SingleFact(Some(other)));
+    if let (Some(a), Some(b)) = (one.ha(), other.ha()) {
+        a.config == b.config && a.nodes().eq(b.nodes())
+    } else if let (Some(a), Some(b)) = (one.bridges(), other.bridges()) {
+        a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.has_same_settings(b))
+    } else if let (Some(a), Some(b)) = (one.ovs(), other.ovs()) {
+        (&a.bridges, &a.bonds) == (&b.bridges, &b.bonds)
+    } else if let (Some(a), Some(b)) = (one.boot(), other.boot()) {
+        boot_renames(a).eq(boot_renames(b))
+    } else if let (Some(a), Some(b)) = (one.packages(), other.packages()) {
+        a.resolves_altnames() == b.resolves_altnames()
+    } else if let (Some(a), Some(b)) = (one.ceph(), other.ceph()) {
+        (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
+    } else if let (Some(a), Some(b)) = (one.storage(), other.storage()) {
+        (&a.configured, &a.iscsi_portals) == (&b.configured, &b.iscsi_portals)
+    } else if let (Some(a), Some(b)) = (one.tasks(), other.tasks()) {
+        a.written_storages().eq(b.written_storages())
+    } else {
+        false
     }
 }
 

@@ -7,12 +7,12 @@ use facts::corosync::cmap::{Cmap, RECENT_LATENCY, RECENT_LOSS};
 use facts::name::NodeName;
 use facts::network::link::{Link, Statistics};
 use facts::proxmox::tasks::{Task, TaskKind, Tasks};
-use facts::report::{Fact, Facts, Family};
+use facts::report::{Fact, Facts as _, Family};
 use facts::system::host::HostLoad;
 
 use super::{FINE_STEP, Metric, Minutes, NodeTrends, Origin, Trends, minutes, step_start};
 use crate::cluster::settings::{self, BOOT_SETTLES_MS};
-use crate::cluster::{Cluster, FreshNode, Now};
+use crate::cluster::{Cluster, FreshNode, Now, SingleFact};
 use crate::topology::is_port;
 
 /// The maximum number of ports per node that have trends.
@@ -123,19 +123,10 @@ struct Sample<'a> {
     unix_ms: i64,
 }
 
-/// A fact or none, with typed access to its value.
-struct Single<'a>(Option<&'a Fact>);
-
-impl Facts for Single<'_> {
-    fn fact(&self, _: Family) -> Option<&Fact> {
-        self.0
-    }
-}
-
 impl Sample<'_> {
     /// Adds one fact. Counters without an earlier reading start from this one.
     fn add_fact(&mut self, before: Option<&Fact>, fact: &Fact) {
-        let (before, fact) = (Single(before), Single(Some(fact)));
+        let (before, fact) = (SingleFact(before), SingleFact(Some(fact)));
         if let Some(cmap) = fact.cmap() {
             self.add_corosync(before.cmap().unwrap_or(cmap), cmap);
         } else if let Some(links) = fact.links() {
