@@ -8,15 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::corosync::conf::CorosyncConf;
 use facts::corosync::{Corosync, LinkPeer};
 use facts::name::{LinkNumber, NodeName};
-use facts::report::{Facts, Family};
+use facts::report::Facts;
 
-use crate::cluster::{FreshNode, Search, TransitionTimes, witness};
+use crate::cluster::{FreshNode, TransitionTimes, witness};
 use crate::element::Element;
-use crate::world::World;
 use crate::world::membership::names;
 
 /// The start of the keys of knet's statistics, such as `stats.knet.node2.link0.connected`.
-const STATISTICS: &str = "stats.knet.node";
+pub(crate) const STATISTICS: &str = "stats.knet.node";
 
 /// One corosync link between two nodes, without direction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -177,23 +176,6 @@ pub fn statistics<'a>(
             .split_once(".link")?;
         Some((id.parse().ok()?, link.parse().ok()?, value.as_count()?))
     })
-}
-
-/// Whether some node reports `limit` or more in this field of knet's statistics.
-pub(crate) fn has_statistic_from(
-    world: &World<'_>,
-    field: &str,
-    limit: u64,
-    search: &Search<u64>,
-) -> bool {
-    let found = search.run(&world.nodes, &[Family::Cmap], limit, || {
-        let maps = world.nodes.iter().filter_map(|node| node.cmap());
-        let mut entries = maps.flat_map(|cmap| cmap.below(STATISTICS));
-        let high =
-            entries.find(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field));
-        Vec::from_iter(high)
-    });
-    !found.is_empty()
 }
 
 /// Returns the times at which the link to the node with this id went down or came up.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use facts::corosync::cmap::{RECENT_LATENCY, RECENT_LOSS};
 use facts::name::{LinkNumber, NodeName};
-use facts::report::Facts as _;
+use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, Search};
 use crate::element::purpose::Purpose;
@@ -106,7 +106,14 @@ fn statistic<'a>(
     limit: u64,
     search: &Search<u64>,
 ) -> Measures<'a> {
-    if !knet::has_statistic_from(world, field, limit, search) {
+    let high = search.run(&world.nodes, &[Family::Cmap], limit, || {
+        let maps = world.nodes.iter().filter_map(|node| node.cmap());
+        let mut entries = maps.flat_map(|cmap| cmap.below(knet::STATISTICS));
+        let high =
+            entries.find(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field));
+        Vec::from_iter(high)
+    });
+    if high.is_empty() {
         return Measures::new();
     }
     collect(world, |node| {
@@ -128,16 +135,12 @@ pub(super) fn losses<'a>(world: &World<'a>, limit: u64) -> Measures<'a> {
     // link that has changed its state thus gets the value 1: too little for a fault, but enough to
     // help place one.
     let hints = collect(world, |node| {
-        let peers = knet::peers(node);
-        peers
-            .map(|(link, peer)| {
-                (
-                    peer.node_id,
-                    link,
-                    u64::from(has_changed(node, peer.node_id, link)),
-                )
-            })
-            .collect()
+        let mut values = Vec::new();
+        for (link, peer) in knet::peers(node) {
+            let id = peer.node_id;
+            values.push((id, link, u64::from(has_changed(node, id, link))));
+        }
+        values
     });
     for (pair, ends) in hints {
         measures.entry(pair).or_insert(ends);
@@ -189,16 +192,8 @@ pub(super) fn missing_bytes<'a>(world: &World<'a>) -> Measures<'a> {
         allowed > Some(passes.saturating_add(KNET_HEADERS_BYTES))
     };
     let has_narrow_path = |node: &FreshNode<'_>| {
-        let mut smallest: BTreeMap<LinkNumber, u32> = BTreeMap::new();
-        for (_, link, passes) in path_mtus(node) {
-            smallest
-                .entry(link)
-                .and_modify(|bytes| *bytes = passes.min(*bytes))
-                .or_insert(passes);
-        }
-        smallest
-            .into_iter()
-            .any(|(link, passes)| is_narrow(passes, link_mtu(world, node.name(), link)))
+        path_mtus(node)
+            .any(|(_, link, passes)| is_narrow(passes, link_mtu(world, node.name(), link)))
     };
     let (Some(conf), true) = (world.nodelist(), world.nodes.iter().any(has_narrow_path)) else {
         return Measures::new();
@@ -211,11 +206,8 @@ pub(super) fn missing_bytes<'a>(world: &World<'a>) -> Measures<'a> {
             let allowed = pair
                 .and_then(|pair| allowed_mtu(world, &pair))
                 .filter(|allowed| is_narrow(passes, Some(*allowed)));
-            values.push((
-                id,
-                link,
-                allowed.map_or(0, |allowed| u64::from(allowed - passes)),
-            ));
+            let missing = allowed.map_or(0, |allowed| allowed - passes);
+            values.push((id, link, u64::from(missing)));
         }
         values
     })

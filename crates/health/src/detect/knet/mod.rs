@@ -69,6 +69,8 @@ struct Survey<'s, 'a> {
     measures: &'s Measures<'a>,
     /// The value from which a connection is bad.
     limit: u64,
+    /// The ports and bonds with a fault that their node can read.
+    faulty: &'s BTreeSet<PortId>,
 }
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
@@ -98,8 +100,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             mode,
             measures,
             limit,
+            faulty: &faulty,
         };
-        for (place, pairs) in survey.places(&faulty) {
+        for (place, pairs) in survey.places() {
             faults.push(survey.fault(place, pairs));
         }
     }
@@ -117,6 +120,10 @@ impl<'s> Survey<'s, '_> {
             Mode::OneWay => (ends.len() == 2).then(|| u64::from(values.sum::<u64>() == 1)),
             Mode::Flaps | Mode::Slow | Mode::Lossy | Mode::Narrow => values.max(),
         }
+    }
+
+    fn is_bad(&self, pair: &NodePair) -> bool {
+        self.value(pair) >= Some(self.limit)
     }
 
     fn probes(&self) -> Vec<Probe<NodeLink<'s>>> {
@@ -150,12 +157,8 @@ impl<'s> Survey<'s, '_> {
     }
 
     /// Returns the places to blame, each with the bad connections that it explains.
-    fn places(&self, faulty: &BTreeSet<PortId>) -> Vec<(Place, BTreeSet<NodePair>)> {
-        let mut open = BTreeSet::from_iter(
-            self.measures
-                .keys()
-                .filter(|pair| self.value(pair) >= Some(self.limit)),
-        );
+    fn places(&self) -> Vec<(Place, BTreeSet<NodePair>)> {
+        let mut open = BTreeSet::from_iter(self.measures.keys().filter(|pair| self.is_bad(pair)));
         if open.is_empty() {
             return Vec::new();
         }
@@ -171,37 +174,20 @@ impl<'s> Survey<'s, '_> {
             });
 
             // Its ports are suspects only while its corosync runs.
-            let mut ends = BTreeMap::new();
-            for endpoint in located
-                .drops
-                .keys()
-                .filter(|(node, _)| *node == name && self.world.runs_corosync(name))
-            {
-                ends.extend(self.end(*endpoint, None).map(|end| (end, Loss::All)));
-            }
+            let runs = self.world.runs_corosync(name);
+            let ends = self.blamed_ends(&located, |(node, _)| *node == name && runs);
             let place = Place::new(FaultyPart::Node(name.clone()), ends);
             found.push((place, pairs.cloned().collect()));
         }
 
         // Links that share a card are one place, so all blamed ends are placed together.
-        let mut blame = Blame {
-            faulty: faulty.clone(),
+        let sound = located.sound.iter().filter_map(|it| self.end(*it, None));
+        let blame = Blame {
+            drops: self.blamed_ends(&located, |it| open.iter().any(|pair| pair.has_end(it))),
+            sound: sound.map(|end| end.port_id()).collect(),
+            faulty: self.faulty.clone(),
             ..Blame::default()
         };
-        for endpoint in &located.sound {
-            blame
-                .sound
-                .extend(self.end(*endpoint, None).map(|end| end.port_id()));
-        }
-        for endpoint in located
-            .drops
-            .keys()
-            .filter(|endpoint| open.iter().any(|pair| pair.has_end(endpoint)))
-        {
-            blame
-                .drops
-                .extend(self.end(*endpoint, None).map(|end| (end, Loss::All)));
-        }
         for place in self.world.places(blame) {
             let is_here = |endpoint: &NodeLink<'_>| {
                 self.end(*endpoint, None)
@@ -225,7 +211,7 @@ impl<'s> Survey<'s, '_> {
 
         for link in BTreeSet::from_iter(open.iter().map(|pair| pair.link)) {
             let pairs = BTreeSet::from_iter(open.extract_if(.., |pair| pair.link == link).cloned());
-            found.push((self.place_between(&pairs, &located, faulty), pairs));
+            found.push((self.place_between(&pairs, &located), pairs));
         }
         found.retain(|(_, pairs)| !pairs.is_empty());
         found
@@ -238,6 +224,17 @@ impl<'s> Survey<'s, '_> {
         let worst = explained.iter().filter_map(|pair| self.value(pair)).max();
         explained.iter().any(|other| other.link == pair.link)
             && self.value(pair) <= worst.map(|lost| lost / 3)
+    }
+
+    /// Returns the ends of those blamed endpoints that `is_selected` accepts.
+    fn blamed_ends(
+        &self,
+        located: &Located<NodeLink<'s>>,
+        is_selected: impl Fn(&NodeLink<'s>) -> bool,
+    ) -> BTreeMap<End, Loss> {
+        let blamed = located.drops.keys().filter(|it| is_selected(it));
+        let ends = blamed.filter_map(|endpoint| self.end(*endpoint, None));
+        ends.map(|end| (end, Loss::All)).collect()
     }
 
     /// Returns the blamed nodes on which no single card is to blame: their links are on several, or
@@ -259,19 +256,14 @@ impl<'s> Survey<'s, '_> {
     }
 
     /// Returns the place of the connections of one link that no blamed end explains.
-    fn place_between(
-        &self,
-        pairs: &BTreeSet<NodePair>,
-        located: &Located<NodeLink<'s>>,
-        faulty: &BTreeSet<PortId>,
-    ) -> Place {
+    fn place_between(&self, pairs: &BTreeSet<NodePair>, located: &Located<NodeLink<'s>>) -> Place {
         let loss = if matches!(self.mode, Mode::Down | Mode::OneWay) {
             Loss::All
         } else {
             Loss::Some
         };
         let mut blame = Blame {
-            faulty: faulty.clone(),
+            faulty: self.faulty.clone(),
             ..Blame::default()
         };
         for split in &located.splits {
@@ -309,13 +301,8 @@ impl<'s> Survey<'s, '_> {
     fn end(&self, (node, link): NodeLink<'_>, peer: Option<&NodeName>) -> Option<End> {
         let need = self.world.graph.need(node, &Purpose::Corosync(link))?;
         let mut paths = need.paths.iter().filter(|path| !path.is_backup);
-        let stack = need.only_stack().or_else(|| {
-            Some(
-                &paths
-                    .find(|path| peer.is_some_and(|peer| path.next_nodes.contains(peer)))?
-                    .stack,
-            )
-        })?;
+        let towards = paths.find(|path| peer.is_some_and(|peer| path.next_nodes.contains(peer)));
+        let stack = need.only_stack().or(towards.map(|path| &path.stack))?;
         End::of_stack(node, stack)
     }
 
@@ -361,10 +348,9 @@ impl<'s> Survey<'s, '_> {
         }
         fault.delay = self.delay(&fault);
 
-        let family = if matches!(self.mode, Mode::Flaps | Mode::Slow | Mode::Lossy) {
-            Family::Cmap
-        } else {
-            Family::Corosync
+        let family = match self.mode {
+            Mode::Flaps | Mode::Slow | Mode::Lossy => Family::Cmap,
+            Mode::Down | Mode::OneWay | Mode::Narrow => Family::Corosync,
         };
         // A loss can be as old as the window in which the agents count it.
         let window_start_ms = self.world.now.mono_ms.saturating_sub(LOSS_WINDOW_MS);
@@ -398,14 +384,12 @@ impl<'s> Survey<'s, '_> {
             Mode::OneWay => {
                 let mut ways = Vec::new();
                 for pair in pairs {
-                    let first_is_deaf =
-                        self.measures.get(pair).and_then(|ends| ends.get(&pair.one)) == Some(&1);
-                    let (one, other) = (pair.one.clone(), pair.other.clone());
-                    ways.push(if first_is_deaf {
-                        [one, other]
-                    } else {
-                        [other, one]
-                    });
+                    // The node that reports the disconnection comes first.
+                    let mut way = [pair.one.clone(), pair.other.clone()];
+                    if self.measures.get(pair).and_then(|ends| ends.get(&pair.one)) != Some(&1) {
+                        way.reverse();
+                    }
+                    ways.push(way);
                 }
                 KnetTrouble::OneWay(ways)
             }
@@ -433,18 +417,9 @@ impl<'s> Survey<'s, '_> {
     /// while further reports can move it to another place.
     fn delay(&self, fault: &KnetFault) -> Delay {
         let world = self.world;
-        let mut reports = Vec::new();
-        for ends in fault
-            .pairs
-            .iter()
-            .filter_map(|pair| self.measures.get(pair))
-        {
-            reports.extend(
-                ends.iter()
-                    .filter(|(_, value)| **value >= self.limit)
-                    .map(|(name, _)| *name),
-            );
-        }
+        let all = fault.pairs.iter().filter_map(|it| self.measures.get(it));
+        let bad = all.flatten().filter(|(_, value)| **value >= self.limit);
+        let reports = Vec::from_iter(bad.map(|(name, _)| *name));
         // Two nodes have no further pair that could report.
         let has_more_pairs = world.nodelist().is_none_or(|conf| conf.nodes.len() > 2);
 
@@ -495,7 +470,7 @@ impl<'s> Survey<'s, '_> {
 
     fn has_only_bad_connections(&self, name: &NodeName) -> bool {
         let mut own = self.measures.keys().filter(|pair| pair.has(name));
-        own.all(|pair| self.value(pair) >= Some(self.limit))
+        own.all(|pair| self.is_bad(pair))
     }
 }
 
@@ -513,11 +488,8 @@ fn competing_transfer(world: &World<'_>, endpoints: BTreeSet<NodeLink<'_>>) -> O
 fn retransmits(world: &World<'_>) -> Option<Fault> {
     let (mut counts, mut last_event_ms) = (BTreeMap::new(), None);
     for node in &world.nodes {
-        let rose = node
-            .node
-            .past
-            .retransmits
-            .rose_within(RETRANSMIT_WINDOW_MS, world.now);
+        let counter = &node.node.past.retransmits;
+        let rose = counter.rose_within(RETRANSMIT_WINDOW_MS, world.now);
         // The history counts only while the node reports the counter.
         if rose >= u64::from(world.thresholds.retransmits)
             && node
@@ -525,7 +497,7 @@ fn retransmits(world: &World<'_>) -> Option<Fault> {
                 .is_some_and(|cmap| cmap.count("stats.srp.mcast_retx").is_some())
         {
             counts.insert(node.name().clone(), rose);
-            last_event_ms = last_event_ms.max(Some(node.node.past.retransmits.rose_at_ms()));
+            last_event_ms = last_event_ms.max(Some(counter.rose_at_ms()));
         }
     }
     if counts.is_empty() {
