@@ -28,16 +28,6 @@ const SERVER_LOSS_LINGERS_MS: u64 = 120_000;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     let tested = &world.graph.tested;
-    let of_guests = world.guest_networks();
-    if tested.drops.is_empty()
-        && tested.splits.is_empty()
-        && tested.server_faults.is_empty()
-        && of_guests.drops.is_empty()
-        && of_guests.splits.is_empty()
-    {
-        return;
-    }
-
     let faulty = faulty_ports(world, faults);
     for is_needed in [true, false] {
         for is_large in [false, true] {
@@ -54,11 +44,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
                 }
             }
             places.extend(world.places(blame));
-            faults.extend(
-                places
-                    .into_iter()
-                    .map(|place| fault_at(world, place, is_needed)),
-            );
+            for place in places {
+                faults.push(fault_at(world, place, is_needed));
+            }
         }
     }
 }
@@ -182,16 +170,14 @@ fn add_server(
         return;
     }
 
-    for place in places
-        .iter_mut()
-        .filter(|place| bond.is_some_and(|bond| place.element() == bond.element()))
-    {
-        if let FaultyPart::Servers { addresses, .. } = &mut place.part {
+    let ends = BTreeMap::from_iter(server.ends.iter().map(|end| (end.clone(), server.loss)));
+    for place in places.iter_mut() {
+        if bond.is_some_and(|bond| place.element() == bond.element())
+            && let FaultyPart::Servers { addresses, .. } = &mut place.part
+        {
             addresses.push(address);
             place.alternatives.extend(storage.map(Element::Storage));
-            place
-                .ends
-                .extend(server.ends.iter().map(|end| (end.clone(), server.loss)));
+            place.ends.extend(ends);
             return;
         }
     }
@@ -201,7 +187,6 @@ fn add_server(
         storage: storage.take_if(|_| bond.is_none()),
         is_certain: server.is_certain,
     };
-    let ends = BTreeMap::from_iter(server.ends.iter().map(|end| (end.clone(), server.loss)));
     places.push(Place {
         alternatives: storage.map(Element::Storage).into_iter().collect(),
         ..Place::new(part, ends)

@@ -19,14 +19,11 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;
-use crate::topology::network_of;
+use crate::topology::{DEFAULT_MTU, network_of};
 use crate::topology::{Need, Stack};
 use crate::world::filter::Filtering;
 use crate::world::guest_network::Sign;
 use crate::world::traffic::{carried_at, has_listened_for, remembered};
-
-/// Every switch passes packets of this size.
-const STANDARD_MTU: u32 = 1_500;
 
 /// What the bridges of one node have learnt, by port and by the tag on its cable.
 pub(super) type NodeTraffic = BTreeMap<(IfaceName, Option<VlanId>), Traffic>;
@@ -408,7 +405,8 @@ impl Health<'_> {
     /// Returns the evidence that a storage's path passes jumbo frames, which its being active does
     /// not show. `None` if it uses none, or if echo tests settle that or do not try.
     fn jumbo_frame_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Option<Proof> {
-        let bytes = stack.mtu_bytes().filter(|mtu| *mtu > STANDARD_MTU)?;
+        // Every switch passes packets of the default size.
+        let bytes = stack.mtu_bytes().filter(|mtu| *mtu > DEFAULT_MTU)?;
         let tested = &self.world.graph.tested;
         if need
             .paths

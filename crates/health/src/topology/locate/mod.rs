@@ -71,13 +71,7 @@ pub(crate) fn locate<P: Ord + Clone>(
             located.drops.entry(endpoint.clone()).or_insert(loss);
         }
 
-        failed.retain(|test| {
-            let is_explained = test
-                .endpoints()
-                .iter()
-                .any(|endpoint| located.drops.contains_key(endpoint));
-            !is_explained && (loss != Loss::All || test.is_certain)
-        });
+        failed.retain(|test| !located.explains(test) && (loss != Loss::All || test.is_certain));
         let (within, between): (Vec<_>, Vec<_>) = failed
             .into_iter()
             .partition(|test| passed.is_within_group(test));
@@ -86,20 +80,21 @@ pub(crate) fn locate<P: Ord + Clone>(
     }
 
     for probe in all {
-        let [from, to] = probe.endpoints();
-        match (
-            located.drops.contains_key(from),
-            located.drops.contains_key(to),
-        ) {
-            (true, false) => located.sound.insert(to.clone()),
-            (false, true) => located.sound.insert(from.clone()),
-            _ => continue,
-        };
+        if located.explains(probe) {
+            let mut ends = probe.endpoints().into_iter();
+            let partner = ends.find(|end| !located.drops.contains_key(*end));
+            located.sound.extend(partner.cloned());
+        }
     }
     located
 }
 
 impl<P: Ord + Clone> Located<P> {
+    /// Whether one of the probe's endpoints is blamed.
+    fn explains(&self, probe: &Probe<P>) -> bool {
+        self.drops.contains_key(&probe.from) || self.drops.contains_key(&probe.to)
+    }
+
     /// Explains failed tests between endpoints that both work with others. That can be chance, unless
     /// the loss has lasted or the pair has its own way: one bad member of a bond loses only the partners
     /// hashed to it, and an overlay has a tunnel for each pair.
@@ -132,13 +127,7 @@ impl<P: Ord + Clone> Located<P> {
     /// Blames what the failed pairs have in common, for a source that can lack passed probes.
     pub(crate) fn blame_common_endpoints(&mut self, all: &[Probe<P>]) {
         let mut open = Vec::from_iter(all);
-        open.retain(|probe| {
-            let is_explained = probe
-                .endpoints()
-                .iter()
-                .any(|endpoint| self.drops.contains_key(endpoint));
-            probe.delivery == Delivery::Lost && !is_explained
-        });
+        open.retain(|probe| probe.delivery == Delivery::Lost && !self.explains(probe));
 
         for endpoint in likeliest_endpoints(&lost_by_pair(open)) {
             self.drops.insert(endpoint.clone(), Loss::All);

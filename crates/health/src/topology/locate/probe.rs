@@ -126,6 +126,11 @@ impl Sample {
         }
     }
 
+    /// Like [`Self::of_permille`], but empty if no share is reported.
+    pub(crate) fn of_reported(permille: Option<u32>) -> Self {
+        permille.map(Self::of_permille).unwrap_or_default()
+    }
+
     pub(crate) fn add(&mut self, other: Self) {
         self.sent = self.sent.saturating_add(other.sent);
         self.lost = self.lost.saturating_add(other.lost.min(other.sent));

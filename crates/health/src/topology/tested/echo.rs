@@ -13,7 +13,6 @@ use facts::network::active_tests::{Delivery, Echo};
 
 use super::rounds;
 use super::{Detour, End, Loss, Probe, Scope, ServerFault, Split, Tested, Testers};
-use crate::element::purpose::Purpose;
 use crate::topology::locate::{self, Figures, Located};
 use crate::topology::{Graph, PathState, Stack, StackPort};
 use facts::network::stack::is_loopback;
@@ -177,13 +176,8 @@ impl Tested {
     /// reach each other although no single one is to blame.
     pub(super) fn locate_echoes(&mut self, echoes: &[Probe<Station>]) -> Vec<Split> {
         let located = self.locate_per_overlay(echoes);
-        self.sound.extend(
-            located
-                .sound
-                .iter()
-                .filter_map(Station::end)
-                .map(End::port_id),
-        );
+        let sound = ends_of(&located.sound);
+        self.sound.extend(sound.iter().map(End::port_id));
         for (station, loss) in located.drops {
             match station {
                 Station::Node(end) => drop(self.drops.insert(end, loss)),
@@ -323,7 +317,7 @@ fn conclusive_delivery(
     let (mut has_corosync, mut joins_nodes) = (false, false);
     for need in &graph.nodes.get(name)?.needs {
         if echo.peer.is_some() && need.address == Some(echo.source) {
-            has_corosync |= matches!(need.purpose, Purpose::Corosync(_));
+            has_corosync |= need.is_corosync();
             joins_nodes = true;
         }
     }
@@ -356,20 +350,14 @@ fn trace_exit(
     (own, other): (IpAddr, IpAddr),
 ) -> Option<Exit> {
     let view = testers.get(node)?.view;
-    let (stack, scope, detour) = match &echo.bridge {
+    let (stack, detour) = match &echo.bridge {
         Some(bridge) => {
             let mut addresses = view.link(bridge.as_str())?.addresses.iter().flatten();
             if !addresses.any(|known| known.address == own) {
                 return None;
             }
 
-            let stack = Stack::below(view, bridge);
-            let scope = if stack.tunnel.is_some() {
-                Scope::Overlay
-            } else {
-                Scope::All
-            };
-            (stack, scope, None)
+            (Stack::below(view, bridge), None)
         }
         None => {
             view.interfaces_with(own).next()?;
@@ -381,13 +369,13 @@ fn trace_exit(
             let route = view.route_to(other, Some(own));
             let hop = route.active.first()?;
             let detour = find_detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);
-            let scope = if detour.is_some() {
-                Scope::Own
-            } else {
-                Scope::All
-            };
-            (Stack::below(view, &hop.interface), scope, detour)
+            (Stack::below(view, &hop.interface), detour)
         }
+    };
+    let scope = match (&echo.bridge, &detour) {
+        (Some(_), _) if stack.tunnel.is_some() => Scope::Overlay,
+        (_, Some(_)) => Scope::Own,
+        _ => Scope::All,
     };
     if stack.defect.is_some() {
         return None;

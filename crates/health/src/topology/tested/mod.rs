@@ -9,7 +9,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::Reporter;
-use super::{Graph, Need, Path, PathState, PortId, Stack};
+use super::{DEFAULT_MTU, Graph, Need, Path, PathState, PortId, Stack};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::topology::locate::{self, Figures, Loss, Probe, Sample, Split};
@@ -21,8 +21,6 @@ use facts::report::Facts as _;
 
 /// The maximum number of frame results that count per node.
 const MAX_ARRIVALS: usize = 4_096;
-/// Guests fill packets up to this size, whatever their bridge allows.
-const STANDARD_MTU: u32 = 1_500;
 
 /// One VLAN on a port. The port is a bond if the switch chooses among its members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -323,10 +321,7 @@ impl Tested {
             self.add_test_port(&flow.to, to);
 
             let figures = Figures {
-                sample: arrival
-                    .loss_permille
-                    .map(Sample::of_permille)
-                    .unwrap_or_default(),
+                sample: Sample::of_reported(arrival.loss_permille),
                 ..Figures::default()
             };
             let room = limit.saturating_sub(self.frames.len());
@@ -635,19 +630,10 @@ impl Tested {
 
     /// Whether tests show that the stack's card, or all its active ports, drop the need's frames.
     pub(super) fn breaks_stack(&self, node: &NodeName, need: &Need, stack: &Stack) -> bool {
-        if stack
-            .card()
-            .is_some_and(|card| self.breaks(node, card, need, stack))
-        {
-            return true;
-        }
-
-        let mut active = Vec::from_iter(&stack.ports);
-        active.retain(|port| port.is_in_use());
-        !active.is_empty()
-            && active
-                .iter()
-                .all(|port| self.breaks(node, &port.name, need, stack))
+        let breaks = |name: &IfaceName| self.breaks(node, name, need, stack);
+        let mut active = stack.ports.iter().filter(|it| it.is_in_use()).peekable();
+        stack.card().is_some_and(breaks)
+            || (active.peek().is_some() && active.all(|port| breaks(&port.name)))
     }
 
     /// Whether this port has recently passed the stack's VLAN at full size, both ways, with ports that
@@ -738,8 +724,8 @@ fn uses_full_size_frames(need: &Need, stack: &Stack) -> bool {
         Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration => {
             true
         }
-        // On a bridge with jumbo frames, guests may still use the standard size.
-        Purpose::Guests { .. } => stack.mtu_bytes().is_some_and(|mtu| mtu <= STANDARD_MTU),
+        // Guests fill packets up to the default size. On a bridge with jumbo frames, they may still use that.
+        Purpose::Guests { .. } => stack.mtu_bytes().is_some_and(|mtu| mtu <= DEFAULT_MTU),
         _ => false,
     }
 }

@@ -28,15 +28,9 @@ type Test<'a> = (Probe<Station>, &'a Echo);
 /// Returns the packets since a path's loss began. Earlier ones would dilute it.
 pub(super) fn lossy_sample(echo: &Echo) -> Sample {
     let Some(oldest) = lossy_rounds(echo).last() else {
-        return echo
-            .loss_permille
-            .map(Sample::of_permille)
-            .unwrap_or_default();
+        return Sample::of_reported(echo.loss_permille);
     };
-    sum(echo
-        .rounds
-        .iter()
-        .filter(|round| round.age_s <= oldest.age_s))
+    sum(echo, |round| round.age_s <= oldest.age_s)
 }
 
 pub(super) fn has_changed_link(node: &FreshNode<'_>) -> bool {
@@ -75,10 +69,7 @@ pub(super) fn find_stalls(tests: &mut [Test<'_>], testers: &Testers<'_>) {
         if is_confirmed && stalling.contains(&(test.from.clone(), test.to.clone())) {
             test.delivery = Delivery::Lossy;
             test.figures.stalls = count_stalls(echo);
-            test.figures.sample = sum(echo
-                .rounds
-                .iter()
-                .filter(|round| round.age_s <= STALL_WINDOW_S));
+            test.figures.sample = sum(echo, |round| round.age_s <= STALL_WINDOW_S);
         }
     }
 }
@@ -198,15 +189,13 @@ fn lossy_rounds(echo: &Echo) -> impl Iterator<Item = &EchoRound> {
 
 /// Returns the packets of the last `age_s`, without outages, which have other causes.
 fn partial_loss_since(echo: &Echo, age_s: u32) -> Sample {
-    sum(echo
-        .rounds
-        .iter()
-        .filter(|round| round.age_s <= age_s && !round.is_silent()))
+    sum(echo, |round| round.age_s <= age_s && !round.is_silent())
 }
 
-fn sum<'a>(rounds: impl Iterator<Item = &'a EchoRound>) -> Sample {
+/// Adds up the packets of the rounds that count.
+fn sum(echo: &Echo, counts: impl Fn(&&EchoRound) -> bool) -> Sample {
     let mut sample = Sample::default();
-    for &EchoRound { sent, lost, .. } in rounds {
+    for &EchoRound { sent, lost, .. } in echo.rounds.iter().filter(counts) {
         sample.add(Sample { sent, lost });
     }
     sample
