@@ -47,7 +47,7 @@ pub use past::{
     SwitchChassis, TransitionTimes,
 };
 
-use facts::journal::Symptom;
+use facts::journal::{JournalEvent, Symptom};
 use facts::name::{IfaceName, NodeName};
 use facts::network::link::Link;
 use facts::network::signal::Signal;
@@ -242,8 +242,13 @@ impl<'a> FreshNode<'a> {
 
     /// Returns the age of one of the node's journal lines, by the node's own clock. It is negative
     /// if that clock was set back.
-    pub fn age_of_line_ms(&self, line: &facts::journal::JournalEvent) -> Option<i64> {
+    pub fn age_of_line_ms(&self, line: &JournalEvent) -> Option<i64> {
         Some(self.age_ms(line.time?))
+    }
+
+    pub(crate) fn is_line_within(&self, line: &JournalEvent, window_ms: u64) -> bool {
+        self.age_of_line_ms(line)
+            .is_some_and(|age_ms| age_ms.unsigned_abs() < window_ms)
     }
 
     /// Returns the age of a timestamp from the node's own clock, corrected for that clock's skew.

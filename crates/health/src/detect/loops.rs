@@ -55,7 +55,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     {
         let is_elsewhere = |flood: &LoopFault| {
             let mut ports = fault.ports.iter();
-            ports.all(|(name, own)| !shares_bridge(world, flood, name, own))
+            ports.all(|(name, own)| !own.iter().any(|port| is_in_loop(world, flood, name, port)))
         };
         faults.extend(flood.filter(is_elsewhere).map(|flood| place(world, flood)));
         faults.push(place(world, fault));
@@ -76,23 +76,19 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         .ports
         .keys()
         .any(|name| has_left(name) && !corosync_links(world, &fault, name).is_empty());
-    fault.has_loss = loses_member
-        || !lossy_nodes(world, &fault, faults).is_empty()
-        || has_dropouts(world, &fault);
+    fault.has_loss = loses_member || loses_packets(world, &fault, faults);
     faults.push(place(world, fault));
 }
 
-/// Whether one of the node's `ports` is in a network that has the loop.
-fn shares_bridge(
-    world: &World<'_>,
-    fault: &LoopFault,
-    name: &NodeName,
-    ports: &BTreeSet<IfaceName>,
-) -> bool {
+/// Whether a node's port is in a network that has the loop.
+fn is_in_loop(world: &World<'_>, fault: &LoopFault, name: &NodeName, port: &IfaceName) -> bool {
     let needs = looped_needs(world, fault, name);
-    ports
-        .iter()
-        .any(|it| needs.iter().any(|need| need.uses(it)))
+    needs.iter().any(|need| need.uses(port))
+}
+
+/// Whether any packets of the looped network are lost.
+fn loses_packets(world: &World<'_>, fault: &LoopFault, faults: &[Fault]) -> bool {
+    !lossy_nodes(world, fault, faults).is_empty() || has_dropouts(world, fault)
 }
 
 /// Finds a card that has lately joined a bridge with another uplink, whose network has lost packets since
@@ -110,10 +106,8 @@ fn second_uplink(world: &World<'_>, faults: &[Fault]) -> Option<LoopFault> {
             }
 
             let mut stacks = world.graph.node(node.name()).stacks();
-            let (Ok(port), Ok(bridge)) = (
-                IfaceName::new(&change.subject),
-                IfaceName::new(&change.after),
-            ) else {
+            let (Some(port), Ok(bridge)) = (change.interface(), IfaceName::new(&change.after))
+            else {
                 continue;
             };
             if !stacks.any(|it| {
@@ -124,8 +118,7 @@ fn second_uplink(world: &World<'_>, faults: &[Fault]) -> Option<LoopFault> {
 
             let ports = Ports::from([(node.name().clone(), [port].into())]);
             let mut fault = new_fault(LoopSign::SecondUplink(bridge), ports);
-            fault.has_loss =
-                !lossy_nodes(world, &fault, faults).is_empty() || has_dropouts(world, &fault);
+            fault.has_loss = loses_packets(world, &fault, faults);
             if fault.has_loss {
                 return Some(fault);
             }
@@ -157,9 +150,7 @@ fn returned_frames(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
             ReturnedFrame::parse(&line.message).is_some_and(|frame| frame.belongs_to(links))
         });
         if let Some(line) = newest
-            && node
-                .age_of_line_ms(line)
-                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
+            && node.is_line_within(line, ENDED_MS)
         {
             ports.push((port.clone(), line.message.clone()));
         }
@@ -175,11 +166,10 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
         fault.ports.entry(node).or_default().insert(port);
     }
 
-    for (name, ports) in &fault.ports {
+    for name in fault.ports.keys() {
         let tests = world.cluster.last_facts(name).tests();
         for (guest, port) in tests.into_iter().flat_map(|tests| &tests.returned_guests) {
-            let needs = world.needs_bridged_with(name, ports);
-            if needs.iter().any(|need| need.uses(port)) {
+            if is_in_loop(world, &fault, name, port) {
                 fault
                     .returned_guests
                     .push((name.clone(), *guest, port.clone()));

@@ -1,7 +1,7 @@
 //! Finds corosync, pmxcfs or an HA manager that stalls or crashes while its node still votes. The
 //! next change of the membership can then take longer than the watchdog allows.
 
-use facts::journal::{DISTRESS_MINUTES, JournalEvent, Meaning};
+use facts::journal::{DISTRESS_MINUTES, Meaning};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
@@ -54,18 +54,16 @@ fn worst_complaint(node: &FreshNode<'_>) -> Option<Distress> {
     let lines = journal.distress();
     let mut current = Vec::new();
     for (meaning, once_ms) in &COMPLAINTS {
-        let recent: Vec<&JournalEvent> = lines
-            .iter()
-            .copied()
-            .filter(|line| line.meaning.as_ref() == Some(meaning))
-            .filter(|line| is_recent(node, line, WINDOW_MS))
-            .collect();
+        let mut recent = Vec::from_iter(lines.iter().copied());
+        recent.retain(|it| {
+            it.meaning.as_ref() == Some(meaning) && node.is_line_within(it, WINDOW_MS)
+        });
         let Some(&newest) = recent.last() else {
             continue;
         };
 
         let persists = recent.len() >= DISTRESS_MINUTES;
-        if persists || is_recent(node, newest, *once_ms) {
+        if persists || node.is_line_within(newest, *once_ms) {
             current.push(Distress {
                 node: node.name().clone(),
                 meaning: meaning.clone(),
@@ -77,9 +75,4 @@ fn worst_complaint(node: &FreshNode<'_>) -> Option<Distress> {
     current
         .into_iter()
         .min_by_key(|complaint| !complaint.persists)
-}
-
-fn is_recent(node: &FreshNode<'_>, line: &JournalEvent, window_ms: u64) -> bool {
-    node.age_of_line_ms(line)
-        .is_some_and(|age_ms| age_ms.unsigned_abs() < window_ms)
 }
