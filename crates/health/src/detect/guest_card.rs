@@ -18,7 +18,7 @@ use crate::topology::{Need, network_of};
 use crate::world::World;
 use crate::world::filter::Filtering;
 use crate::world::guest_network::{GuestNetwork, Sign, TroubledCard};
-use crate::world::traffic::network_of_port;
+use crate::world::traffic::{card_traffic, network_of_port};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     for node in &world.nodes {
@@ -84,9 +84,7 @@ fn filtered(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
         };
 
         for card in &network.troubled {
-            let traffic = node
-                .guest_traffic()
-                .and_then(|all| all.cards.get(&card.port.name));
+            let traffic = card_traffic(node, &card.port);
             let has_firewall_bridge = traffic.is_some_and(|traffic| traffic.has_firewall_bridge);
             if (has_firewall_bridge || filter.bridge != FIREWALL_BRIDGE) && is_dropped(node, card) {
                 let ports = by_bridge.entry((&card.port.bridge, filter.tool));

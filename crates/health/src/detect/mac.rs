@@ -16,7 +16,7 @@ use crate::cluster::Node;
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::fault::{Fault, Kind, MacConflict, NetworkFault};
-use crate::topology::{Stack, network_of};
+use crate::topology::{Stack, cards};
 use crate::world::World;
 
 /// How long the interfaces of a silent node still count. The conflict can have silenced its agent,
@@ -168,9 +168,8 @@ fn has_rival_card(
     own: &Endpoint<'_>,
     endpoints: &[Endpoint<'_>],
 ) -> bool {
-    for card in guest.plugged_cards() {
+    for (card, network) in cards(guest) {
         if card.hardware_address.as_ref() == Some(own.mac)
-            && let Some(network) = network_of(card)
             && let Some(need) = world.graph.need(host, &network)
             && need
                 .stacks()

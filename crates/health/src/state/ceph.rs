@@ -7,7 +7,7 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status};
 use crate::cluster::witness;
 use crate::element::Element;
-use crate::world::ceph::{daemon_element, is_usual};
+use crate::world::ceph::{daemon_element, daemons_on, is_usual};
 
 impl Health<'_> {
     pub(super) fn ceph_status(&self) -> Status {
@@ -27,12 +27,8 @@ impl Health<'_> {
     pub(super) fn ceph_daemons_of(&self, name: &NodeName) -> Vec<Element> {
         let mut elements = Vec::new();
         for node in witness::of_ceph(&self.world.nodes, |ceph| ceph.daemons.is_some()) {
-            for daemon in node
-                .ceph()
-                .iter()
-                .flat_map(|ceph| ceph.daemons.iter().flatten())
-            {
-                if daemon.is_on(name) && matches!(daemon.kind, DaemonKind::Mon | DaemonKind::Osd) {
+            for daemon in daemons_on(node, name) {
+                if matches!(daemon.kind, DaemonKind::Mon | DaemonKind::Osd) {
                     elements.push(daemon_element(&daemon.kind, &daemon.id));
                 }
             }

@@ -14,7 +14,7 @@ use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::topology::{PathState, storages};
-use crate::world::ceph::daemon_element;
+use crate::world::ceph::{daemon_element, daemons_on};
 use crate::world::qdevice;
 
 /// Ceph's cluster-wide counters. They show when its data is as safe as before.
@@ -66,12 +66,8 @@ impl Health<'_> {
                 elements.insert(Element::Service(id.clone()));
             }
         }
-        for daemon in node
-            .ceph()
-            .iter()
-            .flat_map(|ceph| ceph.daemons.iter().flatten())
-        {
-            if daemon.kind == DaemonKind::Mon && daemon.is_on(name) {
+        for daemon in daemons_on(node, name) {
+            if daemon.kind == DaemonKind::Mon {
                 elements.insert(daemon_element(&daemon.kind, &daemon.id));
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use facts::proxmox::ceph::{Ceph, DaemonKind, HealthCheck, HealthStatus};
+use facts::proxmox::ceph::{Ceph, Daemon, DaemonKind, HealthCheck, HealthStatus};
 use facts::proxmox::storage::{StorageConfig, StorageKind};
 use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -136,6 +136,13 @@ pub fn is_usual(name: &str, check: &HealthCheck) -> bool {
     check.muted
         || name.starts_with(WEAK_KEYS_PREFIX)
         || (check.severity == HealthStatus::Warn && (has_usual_flags || USUAL.contains(&name)))
+}
+
+/// Returns the daemons that a `witness` lists for the node `name`.
+pub(crate) fn daemons_on<'a>(witness: &'a FreshNode<'_>, name: &NodeName) -> Vec<&'a Daemon> {
+    let daemons = witness.ceph().and_then(|ceph| ceph.daemons.as_ref());
+    let daemons = daemons.into_iter().flatten();
+    daemons.filter(|daemon| daemon.is_on(name)).collect()
 }
 
 pub(crate) fn daemon_element(kind: &DaemonKind, id: &str) -> Element {

@@ -2,6 +2,7 @@
 
 use facts::name::{IfaceName, VlanId};
 use facts::network::guest_ports::GuestPort;
+use facts::network::guest_traffic::CardTraffic;
 use facts::network::port_proof::PortProof;
 use facts::proof::Readings;
 use facts::report::Facts as _;
@@ -29,6 +30,14 @@ pub(crate) fn carried_at(
 /// Returns the network that a guest's card is configured for.
 pub(crate) fn network_of_port(port: &GuestPort) -> Purpose {
     Purpose::guests(&port.bridge, port.vlan)
+}
+
+/// Returns what the agent has counted at a guest's card.
+pub(crate) fn card_traffic<'a>(
+    node: &'a FreshNode<'_>,
+    port: &GuestPort,
+) -> Option<&'a CardTraffic> {
+    node.guest_traffic()?.cards.get(&port.name)
 }
 
 /// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of

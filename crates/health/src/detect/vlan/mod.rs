@@ -37,7 +37,15 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         let Some(node) = world.node(&missing.node) else {
             continue;
         };
-        let blamed = blamed_interface(world, node, missing, &all);
+        // The bridge that lacks the VLAN is blamed, or else the port. A bond stands for its ports if all
+        // lack it.
+        let blamed = match &missing.evidence {
+            VlanEvidence::NotOnBridge { bridge, .. } | VlanEvidence::Taken { bridge, .. } => {
+                bridge.clone()
+            }
+            VlanEvidence::NotAnnounced { .. } => bond_without_vlan(world, node, missing, &all)
+                .unwrap_or_else(|| missing.interface.clone()),
+        };
         let lacked = (missing.interface.clone(), missing.vlan);
 
         match groups
@@ -99,24 +107,6 @@ fn strongest_evidence(mut all: Vec<MissingVlan>) -> Vec<MissingVlan> {
         }
     }
     kept
-}
-
-/// Returns the bridge that lacks the VLAN, or else the port. A bond stands for its ports if all lack it.
-fn blamed_interface(
-    world: &World<'_>,
-    node: &FreshNode<'_>,
-    missing: &MissingVlan,
-    all: &[MissingVlan],
-) -> IfaceName {
-    let port = &missing.interface;
-    match &missing.evidence {
-        VlanEvidence::NotOnBridge { bridge, .. } | VlanEvidence::Taken { bridge, .. } => {
-            bridge.clone()
-        }
-        VlanEvidence::NotAnnounced { .. } => {
-            bond_without_vlan(world, node, missing, all).unwrap_or_else(|| port.clone())
-        }
-    }
 }
 
 /// Returns the bond of the port that lacks the VLAN, if its other ports lack that VLAN too.

@@ -15,7 +15,7 @@ use facts::network::guest_traffic::{CardTraffic, QUIET_ROUNDS, ROUND_MS};
 use facts::report::Facts as _;
 
 use super::World;
-use super::traffic::network_of_port;
+use super::traffic::{card_traffic, network_of_port};
 use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;
 use crate::topology::locate::{Loss, Split};
@@ -77,7 +77,7 @@ pub(crate) struct TroubledCard {
 /// The attached cards of one node in one network.
 struct Members<'a> {
     node: &'a FreshNode<'a>,
-    cards: Vec<(&'a GuestPort, Option<&'a CardTraffic>)>,
+    cards: Vec<&'a GuestPort>,
     is_answered: bool,
     troubled: Vec<TroubledCard>,
 }
@@ -111,15 +111,11 @@ impl GuestNetworks {
         for node in &world.nodes {
             let mut cards: BTreeMap<Purpose, Vec<_>> = BTreeMap::new();
             for port in node.known_guest_ports() {
-                let traffic = node
-                    .guest_traffic()
-                    .and_then(|all| all.cards.get(&port.name));
-                if traffic.is_some_and(|traffic| traffic.has_firewall_bridge) {
+                if card_traffic(node, port).is_some_and(|traffic| traffic.has_firewall_bridge) {
                     all.with_firewall_bridges.insert(network_of_port(port));
                 }
                 if port.attachment == Attachment::Attached {
-                    let own = cards.entry(network_of_port(port)).or_default();
-                    own.push((port, traffic));
+                    cards.entry(network_of_port(port)).or_default().push(port);
                 }
             }
             for (network, cards) in cards {
@@ -168,19 +164,16 @@ impl GuestNetworks {
 }
 
 impl<'a> Members<'a> {
-    fn new(
-        world: &World<'_>,
-        node: &'a FreshNode<'a>,
-        cards: Vec<(&'a GuestPort, Option<&'a CardTraffic>)>,
-    ) -> Self {
+    fn new(world: &World<'_>, node: &'a FreshNode<'a>, cards: Vec<&'a GuestPort>) -> Self {
         let card_histories = &node.node.past.card_histories;
         let answers = cards
             .iter()
-            .map(|(port, _)| card_histories.of(&port.name).answered_ms);
+            .map(|port| card_histories.of(&port.name).answered_ms);
         let last_answer_ms = answers.max().flatten();
 
         let (mut is_answered, mut troubled) = (false, Vec::new());
-        for (port, traffic) in &cards {
+        for &port in &cards {
+            let traffic = card_traffic(node, port);
             let has_answers = match traffic {
                 Some(traffic) => traffic.latest().any(|round| round.answers > 0),
                 None => port.answers.arrive(),
@@ -204,7 +197,7 @@ impl<'a> Members<'a> {
                 && history.answered_ms.map(|at_ms| at_ms + TOGETHER_MS) >= last_answer_ms;
             if history.unanswered_since_ms.is_some() || has_fallen_silent {
                 troubled.push(TroubledCard {
-                    port: (*port).clone(),
+                    port: port.clone(),
                     asks: history.unanswered_since_ms.is_some(),
                     was_steady,
                     answered_ms: history.answered_ms,
@@ -227,11 +220,12 @@ impl<'a> Members<'a> {
     }
 
     fn traffic(&self, card: &TroubledCard) -> Option<&'a CardTraffic> {
-        self.node.guest_traffic()?.cards.get(&card.port.name)
+        card_traffic(self.node, &card.port)
     }
 
     fn counted(&self) -> impl Iterator<Item = &'a CardTraffic> {
-        self.cards.iter().filter_map(|(_, traffic)| *traffic)
+        let cards = self.cards.iter();
+        cards.filter_map(|port| card_traffic(self.node, port))
     }
 
     /// Returns the steady talkers that now ask in vain.
