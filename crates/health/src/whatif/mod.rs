@@ -92,18 +92,14 @@ impl WhatIf {
         let topology = Arc::clone(world.topology());
 
         let graph = &topology.graph;
-        for (place, name) in present.names.clone().iter().enumerate() {
-            for index in 0..present.links.len() {
-                let link = present.links.get(index);
-                let need = link.and_then(|link| graph.need(name, &Purpose::Corosync(link.link)));
-                if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
-                    present.mark_link_unknown(place, index);
-                }
-            }
-        }
-
         let mut absent = BTreeSet::new();
         for (place, name) in present.names.iter().enumerate() {
+            for link in &mut present.links {
+                let need = graph.need(name, &Purpose::Corosync(link.link));
+                if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
+                    link.doubt(place);
+                }
+            }
             if !graph.is_current(name) && !present.is_member(place) {
                 absent.insert(name.clone());
             }

@@ -12,7 +12,7 @@ use super::mask::NodeMask;
 use crate::cluster::{FreshNode, witness};
 use crate::world::World;
 
-use facts::corosync::Corosync;
+use facts::corosync::{Corosync, Member};
 use facts::name::{LinkNumber, NodeId, NodeName};
 use facts::proxmox::ha::Armed;
 use facts::report::Facts as _;
@@ -89,6 +89,19 @@ impl Reachability {
             unknown.push(peers.minus(confirmed).minus(denied));
         }
         Self { link, up, unknown }
+    }
+
+    /// Marks a node's connections as unknown, because its ports have no carrier.
+    ///
+    /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
+    /// cannot be relied on, but corosync has not yet confirmed that it is down.
+    pub(crate) fn doubt(&mut self, node: usize) {
+        let own = NodeMask::from_places([node]);
+        for (sender, (up, unknown)) in self.up.iter_mut().zip(&mut self.unknown).enumerate() {
+            let doubted = if sender == node { *up } else { up.and(&own) };
+            *unknown = unknown.or(&doubted);
+            *up = up.minus(&doubted);
+        }
     }
 }
 
@@ -292,12 +305,7 @@ impl Present {
 
     /// Returns the fewest votes that any report gives the node, or else those in corosync.conf.
     fn votes_of(&self, id: NodeId, reports: &[&Corosync]) -> u32 {
-        let reported = reports
-            .iter()
-            .flat_map(|report| report.members.iter().flatten())
-            .filter(|row| row.node_id == id.get())
-            .filter_map(|row| row.votes)
-            .min();
+        let reported = rows_of(id, reports).filter_map(|row| row.votes).min();
         let configured = self.config.votes.get(&id).copied();
         reported.or(configured).unwrap_or(1)
     }
@@ -314,28 +322,6 @@ impl Present {
              and the file say what differs",
             seen.expected, seen.needed
         ))
-    }
-
-    /// Marks a node's connections over a link as unknown, because its ports have no carrier.
-    ///
-    /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
-    /// cannot be relied on, but corosync has not yet confirmed that it is down.
-    pub(crate) fn mark_link_unknown(&mut self, node: usize, link: usize) {
-        let all = NodeMask::from_places(0..self.names.len());
-        let own = NodeMask::from_places([node]);
-        let Some(link) = self.links.get_mut(link) else {
-            return;
-        };
-
-        for sender in all.iter() {
-            let doubted = if sender == node { all } else { own };
-            if let (Some(up), Some(unknown)) =
-                (link.up.get_mut(sender), link.unknown.get_mut(sender))
-            {
-                *unknown = unknown.or(&up.and(&doubted));
-                *up = up.minus(&doubted);
-            }
-        }
     }
 
     /// Computes which nodes reach each other on each link.
@@ -378,6 +364,12 @@ fn node_name(config: &QuorumConfig, id: NodeId) -> Option<NodeName> {
         .or_else(|| NodeName::new(format!("node-{id}")).ok())
 }
 
+/// Returns the node's row in each of these tables of members.
+fn rows_of<'r>(id: NodeId, reports: &[&'r Corosync]) -> impl Iterator<Item = &'r Member> {
+    let rows = reports.iter().flat_map(|it| it.members.iter().flatten());
+    rows.filter(move |row| row.node_id == id.get())
+}
+
 /// Returns a value if all reports have it.
 fn unanimous_value<T: Copy + PartialEq>(
     reports: &[&Corosync],
@@ -406,18 +398,11 @@ fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
         is_confirmed = true;
     }
 
-    for row in reports
-        .iter()
-        .flat_map(|report| report.members.iter().flatten())
-    {
-        if row.node_id == id.get()
-            && let Some(flags) = &row.qdevice_flags
-        {
-            if !flags.split(',').any(|flag| flag == "V") {
-                return false;
-            }
-            is_confirmed = true;
+    for flags in rows_of(id, reports).filter_map(|row| row.qdevice_flags.as_ref()) {
+        if !flags.split(',').any(|flag| flag == "V") {
+            return false;
         }
+        is_confirmed = true;
     }
     is_confirmed
 }

@@ -56,15 +56,11 @@ impl Rows {
     /// Computes, for each `alive` node, the nodes that it reaches after the failures.
     fn new(alive: &NodeMask, links: &[Reachability], impact: &Impact) -> Self {
         let count = alive.iter().last().map_or(0, |last| last + 1);
-        let mut certain = vec![NodeMask::default(); count];
-        let mut possible = certain.clone();
-
-        for node in alive.iter() {
-            if let (Some(certain), Some(possible)) = (certain.get_mut(node), possible.get_mut(node))
-            {
-                (*certain, *possible) = reached_from(node, alive, links, impact);
-            }
-        }
+        let row = |node| match alive.has(node) {
+            true => reached_from(node, alive, links, impact),
+            false => Default::default(),
+        };
+        let (certain, possible) = (0..count).map(row).unzip();
         Self { certain, possible }
     }
 

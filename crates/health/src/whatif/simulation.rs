@@ -52,14 +52,6 @@ pub(crate) struct SimulationResult {
     pub(crate) worst: Rank,
 }
 
-/// Whether the qdevice votes for a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum DeviceVote {
-    Votes,
-    DoesNot,
-    Perhaps,
-}
-
 impl WhatIf {
     /// Computes the partitions that remain after these failures, their quorum, and the severity.
     pub(crate) fn simulate_failures(&mut self, failed: &[Known]) -> SimulationResult {
@@ -101,12 +93,13 @@ impl WhatIf {
         result
     }
 
-    /// Counts the votes of a group, and adds the one or two partitions that it becomes.
+    /// Counts the votes of a group, and adds the one or two partitions that it becomes. `device` says
+    /// whether the qdevice votes for it.
     fn add_partitions(
         &mut self,
         membership: usize,
         group: &ReachableGroup,
-        device: DeviceVote,
+        device: Certainty,
         partitions: &mut Vec<RawPartition>,
     ) {
         let Some(before) = self.present.memberships.get(membership) else {
@@ -114,8 +107,8 @@ impl WhatIf {
         };
         let (members, had_quorum) = (before.members, before.quorate);
         let device_before = match before.with_qdevice.is_empty() {
-            true => DeviceVote::DoesNot,
-            false => DeviceVote::Votes,
+            true => Certainty::No,
+            false => Certainty::Yes,
         };
         let mut add = |nodes: NodeMask, (vote, doubt): (Vote, Option<UnknownReason>)| {
             partitions.push(RawPartition {
@@ -149,8 +142,8 @@ impl WhatIf {
                     _ => UnknownReason::WhoReachesWhom,
                 };
                 let at_best = match device {
-                    DeviceVote::DoesNot => DeviceVote::DoesNot,
-                    DeviceVote::Votes | DeviceVote::Perhaps => DeviceVote::Votes,
+                    Certainty::No => Certainty::No,
+                    Certainty::Yes | Certainty::Unknown => Certainty::Yes,
                 };
                 let (vote, _) = self.vote_of_group(membership, nodes, at_best);
                 add(*nodes, self.vote_of_subset(vote, reason));
@@ -173,16 +166,16 @@ impl WhatIf {
         &mut self,
         membership: usize,
         nodes: &NodeMask,
-        device: DeviceVote,
+        device: Certainty,
     ) -> (Vote, Option<UnknownReason>) {
         let mut ask = |with| {
             self.vote_cache
                 .count_votes(&self.present, membership, nodes, with)
         };
         match device {
-            DeviceVote::Votes => (ask(true), None),
-            DeviceVote::DoesNot => (ask(false), None),
-            DeviceVote::Perhaps => {
+            Certainty::Yes => (ask(true), None),
+            Certainty::No => (ask(false), None),
+            Certainty::Unknown => {
                 let (with, without) = (ask(true), ask(false));
                 if with.quorate == without.quorate {
                     (without, None)
@@ -202,16 +195,16 @@ impl WhatIf {
         failed: &[Known],
         removed: &NodeMask,
         affected: &Impact,
-    ) -> DeviceVote {
+    ) -> Certainty {
         let Some(before) = self.present.memberships.get(membership) else {
-            return DeviceVote::DoesNot;
+            return Certainty::No;
         };
         // A qdevice that does not vote now is assumed not to start.
         if self.present.config.qdevice.is_none() || before.with_qdevice.is_empty() {
-            return DeviceVote::DoesNot;
+            return Certainty::No;
         }
         if failed.is_empty() {
-            return DeviceVote::Votes;
+            return Certainty::Yes;
         }
 
         let host = self.qdevice_host();
@@ -221,29 +214,29 @@ impl WhatIf {
             || host.is_some_and(|host| removed.has(host))
             || affected.qdevice_down.holds(nodes)
         {
-            return DeviceVote::DoesNot;
+            return Certainty::No;
         }
         if !groups
             .iter()
             .all(|(_, group)| matches!(group, ReachableGroup::Whole(_)))
         {
-            return DeviceVote::Perhaps;
+            return Certainty::Unknown;
         }
 
         let doubtful = affected.qdevice_down.or(&affected.qdevice_unknown);
         if !self.qnetd_chooses(before, nodes, groups, &affected.qdevice_down) {
             return match self.qnetd_chooses(before, nodes, groups, &doubtful) {
-                true => DeviceVote::Perhaps,
-                false => DeviceVote::DoesNot,
+                true => Certainty::Unknown,
+                false => Certainty::No,
             };
         }
 
         let reaches_host = self.qdevice == Some(ServicePlace::External)
             || host.is_some_and(|host| nodes.has(host) && !doubtful.has(host));
         if reaches_host && before.with_qdevice.holds(nodes) && nodes.and(&doubtful).is_empty() {
-            DeviceVote::Votes
+            Certainty::Yes
         } else {
-            DeviceVote::Perhaps
+            Certainty::Unknown
         }
     }
 
