@@ -23,9 +23,15 @@ type Ends = Vec<(PortId, FarEnd)>;
 /// Determines what is at the other end of each port's cable, and marks the networks with
 /// node-to-node cables as meshes.
 pub(super) fn find(graph: &mut Graph, views: &Views<'_>) {
-    let ends = far_ends_from_lldp(graph, views);
+    let mut ends = Ends::new();
+    for (reporter, _) in views {
+        let name = reporter.name();
+        for port in graph.node(name).ports.keys() {
+            let far_end = lldp_far_end(graph, views, reporter, port);
+            ends.extend(far_end.map(|far_end| ((name.clone(), port.clone()), far_end)));
+        }
+    }
     set_unknown_far_ends(graph, ends);
-    set_last_switches(graph, views);
 
     let mut ends = Ends::new();
     for network in &graph.networks {
@@ -88,32 +94,6 @@ fn set_unknown_far_ends(graph: &mut Graph, ends: Ends) {
             port.far_end = far_end;
         }
     }
-}
-
-fn set_last_switches(graph: &mut Graph, views: &Views<'_>) {
-    for (reporter, _) in views {
-        let Some(node) = graph.nodes.get_mut(reporter.name()) else {
-            continue;
-        };
-        for (name, port) in &mut node.ports {
-            let past = reporter.node.past.port(name);
-            if past.expects_lldp() {
-                port.last_switch = past.chassis.as_ref().map(|chassis| chassis.id.clone());
-            }
-        }
-    }
-}
-
-fn far_ends_from_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
-    let mut ends = Ends::new();
-    for (reporter, _) in views {
-        for port in graph.node(reporter.name()).ports.keys() {
-            if let Some(far_end) = lldp_far_end(graph, views, reporter, port) {
-                ends.push(((reporter.name().clone(), port.clone()), far_end));
-            }
-        }
-    }
-    ends
 }
 
 /// Returns the switch or node that LLDP shows behind a port, or showed before it lost its carrier.

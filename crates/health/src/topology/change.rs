@@ -192,8 +192,12 @@ impl fmt::Display for HarmKind {
 impl Change {
     /// Whether a reload is known to interrupt nothing, not even for a moment.
     pub fn is_seamless(&self) -> bool {
-        self.only_adds
-            && self.harms.is_empty()
+        self.only_adds && self.is_harmless()
+    }
+
+    /// Whether it is known to break nothing once it has been applied.
+    pub(crate) fn is_harmless(&self) -> bool {
+        self.harms.is_empty()
             && self.conflicts.is_empty()
             && self.missing_ports.is_empty()
             && self.risky_options.is_empty()

@@ -458,23 +458,13 @@ impl<'a> Local<'a> {
 
     /// Returns for each split whether the need's traffic enters its first and its second side.
     fn split_sides(&self, need: &Need) -> Vec<[bool; 2]> {
-        let mut sides = Vec::new();
-        for [left, right] in &self.failures.splits {
-            sides.push([
-                self.sends_through(need, left),
-                self.sends_through(need, right),
-            ]);
-        }
-        sides
-    }
-
-    /// Whether any of these ports carries the need's traffic.
-    fn sends_through(&self, need: &Need, side: &BTreeSet<PortId>) -> bool {
-        let mut ports = need
-            .paths
-            .iter()
-            .flat_map(|path| self.carrying_ports(&path.stack));
-        ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
+        let enters = |side: &BTreeSet<PortId>| {
+            let paths = need.paths.iter();
+            let mut ports = paths.flat_map(|path| self.carrying_ports(&path.stack));
+            ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
+        };
+        let splits = self.failures.splits.iter();
+        splits.map(|sides| sides.each_ref().map(enters)).collect()
     }
 
     /// Adds the ports that take over a need which still works.
@@ -682,10 +672,7 @@ impl<'a> Local<'a> {
             return PathState::Unknown;
         };
 
-        let Some((_, network)) = &host.guest else {
-            return PathState::Up;
-        };
-        let Some(need) = node.need(network) else {
+        let Some(need) = host.guest.as_ref().and_then(|(_, it)| node.need(it)) else {
             return PathState::Up;
         };
 
@@ -721,12 +708,9 @@ impl<'a> Local<'a> {
     /// Returns the condition of a port after the failures. It is down if the node at its far end
     /// is.
     fn port_condition(&self, port: &StackPort) -> PortCondition {
-        let is_peer_down = port
-            .peer
-            .as_ref()
-            .is_some_and(|peer| self.failures.is_down(peer));
+        let peer = port.peer.as_ref();
         match (port.state, self.failure_of(&port.name)) {
-            _ if is_peer_down => PortCondition::Down,
+            _ if peer.is_some_and(|peer| self.failures.is_down(peer)) => PortCondition::Down,
             (PathState::Down, _) | (_, Some(PortFailure::NoCarrier)) => PortCondition::Down,
             (_, Some(PortFailure::NoTraffic)) => PortCondition::Mute,
             (PathState::Unknown, _) | (_, Some(PortFailure::Possible)) => PortCondition::Unknown,

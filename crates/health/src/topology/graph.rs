@@ -467,7 +467,7 @@ impl Graph {
             let Some(trace) = traces.get(node.name()) else {
                 continue;
             };
-            let part = GraphNode {
+            let mut part = GraphNode {
                 is_current: view.is_some() && node.fresh.is_some(),
                 is_complete: view.is_some() && node.is_complete(),
                 needs: trace.needs.to_vec(),
@@ -475,6 +475,11 @@ impl Graph {
                 ports: trace.ports.clone(),
                 ..GraphNode::default()
             };
+            for (name, port) in &mut part.ports {
+                let past = node.node.past.port(name);
+                let chassis = past.chassis.as_ref().filter(|_| past.expects_lldp());
+                port.last_switch = chassis.map(|chassis| chassis.id.clone());
+            }
             graph.nodes.insert(node.name().clone(), part);
         }
 
@@ -791,29 +796,30 @@ impl CachedGraph {
     /// Whether the graph is still valid. Unlike [`Self::has_same_inputs`], it skips the facts of a
     /// node that has had no update.
     fn is_unchanged(&self, cluster: &Cluster, now: Now) -> bool {
-        let mut nodes = cluster.nodes.values().zip(&self.inputs);
-        self.inputs.len() == cluster.nodes.len()
-            && nodes.all(|(node, then)| {
-                let is_same = then.state == (node.seen.connection, node.is_reporting(now))
-                    && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
-                is_same || then.matches(node, now, &INPUTS, |_, _| false)
-            })
+        self.all_inputs(cluster, |node, then| {
+            let is_same = then.state == (node.seen.connection, node.is_reporting(now))
+                && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
+            is_same || then.matches(node, now, &INPUTS, |_, _| false)
+        })
     }
 
     /// Whether every node still has the very facts that the graph was built from.
     fn has_same_inputs(&self, cluster: &Cluster, now: Now) -> bool {
-        let mut nodes = cluster.nodes.values().zip(&self.inputs);
-        self.inputs.len() == cluster.nodes.len()
-            && nodes.all(|(node, then)| then.matches(node, now, &INPUTS, |_, _| false))
+        self.all_inputs(cluster, |node, then| {
+            then.matches(node, now, &INPUTS, |_, _| false)
+        })
     }
 
     /// Whether the guest and HA facts of every node still give the same guest index.
     fn has_same_guests(&self, cluster: &Cluster, now: Now) -> bool {
+        self.all_inputs(cluster, |node, then| {
+            then.matches(node, now, &GuestIndex::INPUTS, have_same_structure)
+        })
+    }
+
+    fn all_inputs(&self, cluster: &Cluster, fit: impl Fn(&Node, &NodeInputs) -> bool) -> bool {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
-        self.inputs.len() == cluster.nodes.len()
-            && nodes.all(|(node, then)| {
-                then.matches(node, now, &GuestIndex::INPUTS, have_same_structure)
-            })
+        self.inputs.len() == cluster.nodes.len() && nodes.all(|(node, then)| fit(node, then))
     }
 
     /// Returns the node's inputs, unless its facts have changed since in a way that matters.

@@ -140,11 +140,7 @@ impl World<'_> {
         let traced = self.graph.node(name);
         let change = traced.change_by_reload.as_ref().or(traced.change.as_ref());
         change.is_some_and(|change| {
-            change.harms.is_empty()
-                && change.conflicts.is_empty()
-                && change.missing_ports.is_empty()
-                && change.risky_options.is_empty()
-                && defect.is_none_or(|defect| !change.defects.contains(defect))
+            change.is_harmless() && defect.is_none_or(|defect| !change.defects.contains(defect))
         })
     }
 
