@@ -29,16 +29,13 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     check_guests(world, &mut places);
 
     for (at, mismatches) in places.0 {
-        let mut witnesses =
-            BTreeSet::from_iter(at.node().map(|node| (node.clone(), Family::Links)));
+        let mut witnesses = BTreeSet::new();
         for mismatch in &mismatches {
             if let MtuMismatch::Guest { mtu, .. } = mismatch {
                 witnesses.insert((mtu.node.clone(), Family::Guests));
             }
-            for peer in mismatch.segment().iter().flat_map(|segment| &segment.peers) {
-                if peer.is_live {
-                    witnesses.insert((peer.node.clone(), Family::Links));
-                }
+            for mtu in mismatch.readings() {
+                witnesses.insert((mtu.node.clone(), Family::Links));
             }
         }
 

@@ -262,6 +262,18 @@ impl MtuMismatch {
         }
     }
 
+    /// Returns the present readings that show it.
+    pub(crate) fn readings(&self) -> Vec<&InterfaceMtu> {
+        let mut readings = match self {
+            Self::Stacked { mtu, upper } => vec![mtu, upper],
+            Self::Guest { mtu, .. } | Self::Odd { mtu, .. } => vec![mtu],
+            Self::Tie(_) => Vec::new(),
+        };
+        readings.extend(self.segment().iter().flat_map(|segment| &segment.peers));
+        readings.retain(|mtu| mtu.is_live);
+        readings
+    }
+
     /// Returns the MTUs that do not fit together.
     pub fn sizes(&self) -> Vec<u32> {
         match self {

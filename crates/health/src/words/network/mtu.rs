@@ -16,28 +16,11 @@ pub(super) fn describe(world: &World<'_>, mismatches: &[MtuMismatch]) -> Words {
     let first = mismatches.first().map(|first| describe_one(world, first));
     let mut words = first.unwrap_or_default();
 
-    for mismatch in mismatches {
-        let mut readings = match mismatch {
-            MtuMismatch::Stacked { mtu, upper } => vec![mtu, upper],
-            MtuMismatch::Guest { mtu, .. } | MtuMismatch::Odd { mtu, .. } => vec![mtu],
-            MtuMismatch::Tie(_) => Vec::new(),
-        };
-        readings.extend(
-            mismatch
-                .segment()
-                .into_iter()
-                .flat_map(|segment| &segment.peers),
-        );
-
-        for mtu in readings.into_iter().filter(|mtu| mtu.is_live) {
-            let reading = (
-                mtu.node.clone(),
-                Family::Links,
-                format!("{}: mtu {}", mtu.name, mtu.bytes),
-            );
-            if !words.readings.contains(&reading) {
-                words.readings.push(reading);
-            }
+    for mtu in mismatches.iter().flat_map(MtuMismatch::readings) {
+        let text = format!("{}: mtu {}", mtu.name, mtu.bytes);
+        let reading = (mtu.node.clone(), Family::Links, text);
+        if !words.readings.contains(&reading) {
+            words.readings.push(reading);
         }
     }
     words
