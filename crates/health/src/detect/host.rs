@@ -26,11 +26,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
                 first: first.clone(),
                 others: others.to_vec(),
             };
-            faults.push(Fault::on_node(
-                node.name(),
-                Kind::Host(kind),
-                Family::Journal,
-            ));
+            faults.push(Fault::of_host(node.name(), kind, Family::Journal));
         }
     }
 
@@ -78,11 +74,11 @@ fn skewed_clocks(world: &World<'_>, faults: &mut Vec<Fault>) {
     for &(skew_ms, name) in &skews {
         let ahead_ms = skew_ms - median.map_or(0, |(median_ms, _)| *median_ms);
         if ahead_ms.unsigned_abs() > u64::from(world.thresholds.clock_skew_ms) {
-            let kind = Kind::Host(HostFault::Skewed {
+            let kind = HostFault::Skewed {
                 ahead_ms,
                 has_median: median.is_some(),
-            });
-            faults.push(Fault::on_node(name, kind, Family::Agent));
+            };
+            faults.push(Fault::of_host(name, kind, Family::Agent));
         }
     }
 
@@ -214,11 +210,8 @@ fn expiring_certificates(world: &World<'_>, faults: &mut Vec<Fault>) {
         }
 
         if !own.is_empty() {
-            faults.push(Fault::on_node(
-                node.name(),
-                Kind::Host(HostFault::Expires(own)),
-                Family::Certificates,
-            ));
+            let kind = HostFault::Expires(own);
+            faults.push(Fault::of_host(node.name(), kind, Family::Certificates));
         }
     }
     faults.extend(authority);
@@ -251,11 +244,8 @@ fn drifted_files(nodes: &[FreshNode<'_>]) -> Vec<Fault> {
         }
 
         if !drifts.is_empty() {
-            faults.push(Fault::on_node(
-                node.name(),
-                Kind::Host(HostFault::Drifted(drifts)),
-                Family::CorosyncConf,
-            ));
+            let kind = HostFault::Drifted(drifts);
+            faults.push(Fault::of_host(node.name(), kind, Family::CorosyncConf));
         }
     }
     faults

@@ -7,7 +7,7 @@ use facts::proxmox::tasks::TaskKind;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
-use crate::fault::{Fault, HostFault, Kind, Shortage};
+use crate::fault::{Fault, HostFault, Shortage};
 use crate::world::World;
 
 /// The load per CPU thread from which processes queue for the whole node's CPUs. This limit and the
@@ -26,8 +26,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 
     for node in &world.nodes {
         if let Some(shortage) = shortage(world, node, is_backup_running) {
-            let kind = Kind::Host(HostFault::Overloaded(shortage));
-            faults.push(Fault::on_node(node.name(), kind, Family::Host));
+            let kind = HostFault::Overloaded(shortage);
+            faults.push(Fault::of_host(node.name(), kind, Family::Host));
         }
     }
 }

@@ -6,7 +6,7 @@ use facts::report::{Facts as _, Family};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::FreshNode;
-use crate::fault::{Fault, HostFault, Kind};
+use crate::fault::{Fault, HostFault};
 use crate::world::World;
 
 /// Nodes notice one event this far apart: a fence follows the loss of quorum by a minute.
@@ -16,8 +16,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     for node in &world.nodes {
         let mishaps = Vec::from_iter(repeated_mishaps(world, node).into_iter().cloned());
         if !mishaps.is_empty() {
-            let kind = Kind::Host(HostFault::Unreliable(mishaps));
-            faults.push(Fault::on_node(node.name(), kind, Family::Journal));
+            let kind = HostFault::Unreliable(mishaps);
+            faults.push(Fault::of_host(node.name(), kind, Family::Journal));
         }
     }
 }

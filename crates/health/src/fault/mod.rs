@@ -217,6 +217,10 @@ impl Fault {
         Self::new(Element::Iface(node.clone(), name.clone()), kind).seen_by([node], seen_in)
     }
 
+    pub(crate) fn of_host(node: &NodeName, kind: HostFault, seen_in: Family) -> Self {
+        Self::on_node(node, Kind::Host(kind), seen_in)
+    }
+
     pub(crate) fn of_link(
         node: &NodeName,
         interface: &IfaceName,
