@@ -30,6 +30,8 @@ struct DownPort<'a> {
     node: &'a FreshNode<'a>,
     link: &'a Link,
     peer: Peer<'a>,
+    /// A silent node that can be the peer.
+    silent_peer: Option<&'a NodeName>,
     is_direct_cable: bool,
 }
 
@@ -78,7 +80,7 @@ pub(super) fn mark_needed_ports(world: &World<'_>, faults: &mut [Fault]) {
         let index = ports
             .iter()
             .position(|other| port.can_share_cable_with(other))
-            .filter(|_| silent_peer(&world.graph, port.peer).is_none());
+            .filter(|_| port.silent_peer.is_none());
         let other_end = index.map(|index| ports.remove(index));
 
         mark(world, &port, other_end.as_ref(), faults);
@@ -101,7 +103,7 @@ fn mark(
         };
         *outage = Some(PortOutage {
             other_end: other_end.map(DownPort::element),
-            silent_peer: silent_peer(&world.graph, port.peer).cloned(),
+            silent_peer: port.silent_peer.cloned(),
             is_direct_cable: port.is_direct_cable,
             has_carrier: Signal::of(port.link).is_up(),
             was_seen_up: port.was_seen_losing_link(),
@@ -127,7 +129,7 @@ fn mark(
 /// Returns how long the port must stay down before it counts.
 fn delay(world: &World<'_>, port: &DownPort<'_>, has_other_end: bool) -> Delay {
     let slow = Delay::timer(SLOW_MS);
-    if silent_peer(&world.graph, port.peer).is_some() {
+    if port.silent_peer.is_some() {
         return slow.after_timer(regrouping_ms(&world.nodes));
     }
 
@@ -146,16 +148,6 @@ fn delay(world: &World<'_>, port: &DownPort<'_>, has_other_end: bool) -> Delay {
         // A port that was never seen up may still be negotiating.
         Peer::NotANode => slow,
     }
-}
-
-/// Returns a silent node that can be this peer.
-fn silent_peer<'a>(graph: &'a Graph, peer: Peer<'_>) -> Option<&'a NodeName> {
-    for (name, node) in &graph.nodes {
-        if !node.is_current && peer.can_be_node(name) {
-            return Some(name);
-        }
-    }
-    None
 }
 
 /// Returns the node's ports that are down although they are in use.
@@ -180,10 +172,12 @@ fn down_ports<'a>(world: &'a World<'_>, node: &'a FreshNode<'a>) -> Vec<DownPort
         let is_in_bond = linux_bond_of(node.known_links(), link).is_some()
             || Bond::with_port(node, name).is_some();
         if is_in_mesh || is_direct_cable || (world.needs_link(node.name(), name) && !is_in_bond) {
+            let mut silent = graph.nodes.keys().filter(|it| !graph.is_current(it));
             ports.push(DownPort {
                 node,
                 link,
                 peer,
+                silent_peer: silent.find(|it| peer.can_be_node(it)),
                 is_direct_cable,
             });
         }

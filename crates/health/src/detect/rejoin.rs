@@ -124,13 +124,13 @@ struct RunningConfig<'a> {
     members: BTreeSet<u32>,
     /// The members, and the nodes that are down.
     listed: BTreeSet<u32>,
-    links: BTreeSet<LinkNumber>,
     /// The address of a node id on a link, according to each witness.
     addresses: BTreeMap<(u32, LinkNumber), Vec<IpAddr>>,
     /// The host name of a node id on a link, if corosync was given a name and not an address.
     ring_names: BTreeMap<(u32, LinkNumber), String>,
     /// The `knet_transport` of a link, according to each witness.
     transports: BTreeMap<LinkNumber, Vec<String>>,
+    /// Each link that runs, with its port according to each witness that knows it.
     ports: BTreeMap<LinkNumber, Vec<u16>>,
     /// The value of each of [`FIXED`], according to each witness.
     fixed: BTreeMap<&'static str, Vec<Option<String>>>,
@@ -202,8 +202,6 @@ impl<'a> RunningConfig<'a> {
     }
 
     fn add_link(&mut self, node: &FreshNode<'_>, cmap: Option<&Cmap>, link: LinkNumber) {
-        self.links.insert(link);
-
         let port = next_start(node).and_then(|start| start.running_ports.get(&link).copied());
         self.ports.entry(link).or_default().extend(port);
 
@@ -223,22 +221,15 @@ impl<'a> RunningConfig<'a> {
     ) -> Option<RejoinProblem> {
         let (transport, port) = link_endpoint(conf, link);
         let transports = self.transports.get(&link);
-        if let Some(running) =
-            transports.and_then(|all| differing_value(&transport.to_owned(), all))
-        {
-            return Some(RejoinProblem::OtherLinkSetting(
-                link,
-                "knet_transport",
-                running.clone(),
-            ));
-        }
-
-        let running = differing_value(&port, self.ports.get(&link)?)?;
-        Some(RejoinProblem::OtherLinkSetting(
-            link,
-            "mcastport",
-            running.to_string(),
-        ))
+        let (key, running) =
+            match transports.and_then(|all| differing_value(&transport.to_owned(), all)) {
+                Some(running) => ("knet_transport", running.clone()),
+                None => {
+                    let running = differing_value(&port, self.ports.get(&link)?)?;
+                    ("mcastport", running.to_string())
+                }
+            };
+        Some(RejoinProblem::OtherLinkSetting(link, key, running))
     }
 
     /// Returns a problem if the file's value of `key` differs from the one that the cluster runs
@@ -587,7 +578,7 @@ impl LinkCheck<'_> {
 
             if let Some(problem) = problem {
                 problems.push(problem);
-            } else if self.running.links.is_empty() || self.running.links.contains(link) {
+            } else if self.running.ports.is_empty() || self.running.ports.contains_key(link) {
                 usable.insert(*link);
             }
         }

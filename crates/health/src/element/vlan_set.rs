@@ -21,14 +21,10 @@ impl VlanSet {
     }
 
     fn ranges(&self) -> Vec<(u16, u16)> {
-        let mut ranges: Vec<(u16, u16)> = Vec::new();
-        for &vlan in &self.0 {
-            match ranges.last_mut() {
-                Some((_, last)) if *last + 1 == vlan => *last = vlan,
-                _ => ranges.push((vlan, vlan)),
-            }
-        }
-        ranges
+        let vlans = Vec::from_iter(self.0.iter().copied());
+        let runs = vlans.chunk_by(|vlan, next| vlan + 1 == *next);
+        runs.filter_map(|run| Some((*run.first()?, *run.last()?)))
+            .collect()
     }
 
     /// Returns the first and the last id of each range of consecutive VLANs.

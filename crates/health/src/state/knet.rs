@@ -121,12 +121,8 @@ impl Health<'_> {
             return Status::absent();
         }
 
-        let running = Vec::from_iter(
-            self.world
-                .nodes
-                .iter()
-                .filter(|node| node.corosync().is_some()),
-        );
+        let mut running = Vec::from_iter(&self.world.nodes);
+        running.retain(|node| node.corosync().is_some());
         let mut links = Vec::new();
         for node in &running {
             for peer in running.iter().filter(|peer| peer.name() != node.name()) {
@@ -136,7 +132,7 @@ impl Health<'_> {
 
         // A member whose agent says nothing still counts, as far as its peers see it.
         for peer in self.world.enrolled() {
-            let is_running = running.iter().any(|node| *node.name() == peer.name);
+            let is_running = self.world.runs_corosync(&peer.name);
             if !is_running && self.state(&Element::Membership(peer.name.clone())) != State::Broken {
                 for node in &running {
                     links.push(self.knet_status(node, &peer.name, link));

@@ -196,15 +196,10 @@ impl<'a> Reporter<'a> {
 
     /// Whether the node's running guests, storages and routes are all known.
     fn is_complete(&self) -> bool {
-        (self.knows_all_running_guests() || self.is_absent(Family::Guests))
-            && (self.storage().is_some() || self.is_absent(Family::Storage))
-            && (self.routes().is_some() || self.is_absent(Family::Routes))
-    }
-
-    /// Whether the node reports that it has nothing of this kind.
-    fn is_absent(&self, family: Family) -> bool {
-        self.fact(family)
-            .is_some_and(|fact| *fact == family.absent())
+        let is_absent = |family: Family| self.fact(family) == Some(&family.absent());
+        (self.knows_all_running_guests() || is_absent(Family::Guests))
+            && (self.storage().is_some() || is_absent(Family::Storage))
+            && (self.routes().is_some() || is_absent(Family::Routes))
     }
 
     fn knows_all_running_guests(&self) -> bool {
@@ -611,13 +606,11 @@ impl Graph {
         &'a self,
         node: &FreshNode<'_>,
     ) -> std::slice::Iter<'a, (IfaceName, Stack)> {
-        match self.nodes.get(node.name()) {
-            Some(traced) => traced
-                .interfaces
-                .get_or_init(|| trace_interfaces(node))
-                .iter(),
-            None => [].iter(),
-        }
+        let Some(traced) = self.nodes.get(node.name()) else {
+            return [].iter();
+        };
+        let stacks = traced.interfaces.get_or_init(|| trace_interfaces(node));
+        stacks.iter()
     }
 }
 

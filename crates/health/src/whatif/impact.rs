@@ -345,21 +345,15 @@ impl<'a> LossGroup<'a> {
                 .find(|group| group.fits(loss) && key(group.first) == key(loss));
             match fitting {
                 Some(group) => group.add(loss),
-                None => groups.push(Self::starting_with(loss)),
+                None => groups.push(Self {
+                    first: loss,
+                    purposes: vec![&loss.purpose],
+                    nodes: loss.nodes.iter().collect(),
+                    guests: loss.guests.iter().copied().collect(),
+                }),
             }
         }
         groups
-    }
-
-    fn starting_with(first: &'a NeedLoss) -> Self {
-        let mut group = Self {
-            first,
-            purposes: Vec::new(),
-            nodes: BTreeSet::new(),
-            guests: BTreeSet::new(),
-        };
-        group.add(first);
-        group
     }
 
     /// Whether the loss has the group's certainty and host, and also its nodes unless both concern

@@ -20,6 +20,7 @@ use facts::name::NodeName;
 use facts::name::hardware_address::HardwareAddress;
 use facts::proxmox::guests::Guest;
 use facts::report::Facts as _;
+use ipnet::IpNet;
 
 /// Returns the node that hosts the service, `External`, or `None` if that is unknown.
 pub fn place(world: &World<'_>, service: SharedService) -> Option<ServicePlace> {
@@ -204,11 +205,8 @@ fn hints_at_qnetd(guest: &Guest, qnetd: Option<IpAddr>) -> bool {
 
 /// Whether two addresses share a /24 or a /64, the usual prefix lengths.
 fn are_in_one_subnet(a: IpAddr, b: IpAddr) -> bool {
-    match (a, b) {
-        (IpAddr::V4(a), IpAddr::V4(b)) => a.to_bits() >> 8 == b.to_bits() >> 8,
-        (IpAddr::V6(a), IpAddr::V6(b)) => a.to_bits() >> 64 == b.to_bits() >> 64,
-        _ => false,
-    }
+    let prefix_len = if a.is_ipv4() { 24 } else { 64 };
+    IpNet::new(a, prefix_len).is_ok_and(|subnet| subnet.contains(&b))
 }
 
 #[cfg(test)]
