@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::name::{IfaceName, NodeName};
+use facts::name::IfaceName;
 use facts::network::filters::FIREWALL_BRIDGE;
 use facts::network::guest_ports::{Attachment, GuestPort};
 use facts::report::{Facts as _, Family};
@@ -122,10 +122,13 @@ fn not_forwarded(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault
         let needs = Vec::from_iter(needs.filter(|need| need.purpose.is_guest_network()));
         if needs.iter().any(|need| need.is_in_use()) {
             let ports = node.known_guest_ports();
+            let networks = needs
+                .iter()
+                .map(|need| (node.name().clone(), need.purpose.clone()));
             let fault = CardFault {
                 trouble: CardTrouble::NotForwarded { is_certain },
                 cards: cards_of(node, ports.filter(|port| port.bridge == *bridge)),
-                networks: networks_of(node, needs),
+                networks: networks.collect(),
             };
             let fault =
                 Fault::on_iface(node.name(), bridge, Kind::Card(fault), Family::GuestTraffic);
@@ -182,10 +185,9 @@ fn missing_tunnel_peers(world: &World<'_>, faults: &mut Vec<Fault>) {
             };
             let mut networks = BTreeSet::new();
             for node in omitting.iter().chain([&omitted]) {
-                networks.extend(networks_of(
-                    node,
-                    world.graph.needs_through(node.name(), tunnel),
-                ));
+                for need in world.graph.needs_through(node.name(), tunnel) {
+                    networks.insert((node.name().clone(), need.purpose.clone()));
+                }
             }
             let trouble = CardTrouble::PeerMissing {
                 omitted: omitted.name().clone(),
@@ -204,16 +206,6 @@ fn missing_tunnel_peers(world: &World<'_>, faults: &mut Vec<Fault>) {
             }
         }
     }
-}
-
-fn networks_of<'a>(
-    node: &FreshNode<'_>,
-    needs: impl IntoIterator<Item = &'a Need>,
-) -> BTreeSet<(NodeName, Purpose)> {
-    let purposes = needs.into_iter().map(|need| need.purpose.clone());
-    purposes
-        .map(|purpose| (node.name().clone(), purpose))
-        .collect()
 }
 
 /// Returns the fault of these ports, unless all their guests have just stopped.

@@ -160,7 +160,7 @@ fn guests_with_same_mac(
 }
 
 /// Whether a guest on `host` has a plugged-in card with the hardware address of `own`, in its
-/// network.
+/// network. The host's own interface in the same VLAN on the same port shows the subnet.
 fn has_rival_card(
     world: &World<'_>,
     host: &NodeName,
@@ -168,33 +168,24 @@ fn has_rival_card(
     own: &Endpoint<'_>,
     endpoints: &[Endpoint<'_>],
 ) -> bool {
+    let is_in_network = |stack: &Stack| {
+        endpoints.iter().any(|endpoint| {
+            endpoint.node == host
+                && endpoint.stack.vlans == stack.vlans
+                && endpoint.stack.shares_a_port_with(stack)
+                && share_a_subnet(endpoint.link, own.link)
+        })
+    };
+
     for (card, network) in cards(guest) {
         if card.hardware_address.as_ref() == Some(own.mac)
             && let Some(need) = world.graph.need(host, &network)
-            && need
-                .stacks()
-                .any(|stack| is_in_network_of(host, stack, own.link, endpoints))
+            && need.stacks().any(is_in_network)
         {
             return true;
         }
     }
     false
-}
-
-/// Whether a guest's stack on `host` is in the network of `link`. The host's own interface in the same
-/// VLAN on the same port shows the subnet.
-fn is_in_network_of(
-    host: &NodeName,
-    stack: &Stack,
-    link: &Link,
-    endpoints: &[Endpoint<'_>],
-) -> bool {
-    endpoints.iter().any(|endpoint| {
-        endpoint.node == host
-            && endpoint.stack.vlans == stack.vlans
-            && endpoint.stack.shares_a_port_with(stack)
-            && share_a_subnet(endpoint.link, link)
-    })
 }
 
 /// Returns the link's hardware address, unless the link is down or the address is zero.

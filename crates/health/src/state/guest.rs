@@ -10,7 +10,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::guest::{Guest, guest_id};
 use crate::element::purpose::Purpose;
-use crate::topology::Need;
+use crate::topology::{Need, running_guests};
 
 impl Health<'_> {
     /// Finds a guest, running or not. A reporting node counts before a silent one's last report.
@@ -88,11 +88,8 @@ impl Health<'_> {
 
     /// Returns the guests that run on a node, or that ran there when it last reported.
     pub(super) fn guests_of(&self, name: &NodeName) -> Vec<Guest> {
-        let guests = self.world.cluster.last_facts(name).known_guests();
-        guests
-            .filter(|guest| guest.running != Some(false))
-            .map(|guest| Guest::new(name, guest))
-            .collect()
+        let guests = running_guests(self.world.cluster.last_facts(name));
+        guests.map(|guest| Guest::new(name, guest)).collect()
     }
 
     fn ha_guests_of(&self, name: &NodeName) -> Vec<Guest> {

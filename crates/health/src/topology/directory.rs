@@ -215,22 +215,16 @@ impl Directory {
         }
 
         let mac = entry.and_then(|entry| entry.mac.as_ref());
-        if let Some(host) = mac.and_then(|mac| self.guests.by_mac.get(mac)) {
-            return Some(host.clone());
-        }
-
+        let by_mac = mac.and_then(|mac| self.guests.by_mac.get(mac));
         // A guest can answer with another address than its card's, as with VRRP.
-        if let Some(host) =
-            entry.and_then(|entry| self.guests.guest_behind_bridge_port(asking, entry))
-        {
-            return Some(host.clone());
-        }
-
+        let by_port = || self.guests.guest_behind_bridge_port(asking, entry?);
         // Isolated guest networks can reuse any address, so an answer from elsewhere counts more.
-        if mac.is_some() {
-            return None;
-        }
-        self.guests.by_address.get(&address).cloned()
+        let by_address = self
+            .guests
+            .by_address
+            .get(&address)
+            .filter(|_| mac.is_none());
+        by_mac.or_else(by_port).or(by_address).cloned()
     }
 }
 

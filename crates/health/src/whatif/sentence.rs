@@ -255,13 +255,12 @@ impl WhatIf {
             }
 
             let verb = if is_certain { "lose" } else { "might lose" };
+            let whom = match nodes.len() {
+                2 => "each other",
+                _ => "some of their peers",
+            };
             let (who, link) = (self.name_nodes(&nodes), state.link);
-            match nodes.len() {
-                2 => clauses.push(format!("{who} {verb} each other on corosync link {link}")),
-                _ => clauses.push(format!(
-                    "{who} {verb} some of their peers on corosync link {link}"
-                )),
-            }
+            clauses.push(format!("{who} {verb} {whom} on corosync link {link}"));
         }
         clauses
     }

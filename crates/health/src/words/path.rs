@@ -350,11 +350,9 @@ pub(super) fn describe_loop(at: &Element, fault: &LoopFault) -> Words {
                 1 => format!("network loop at {ports} of {nodes}"),
                 _ => format!("network loop{place}"),
             });
-            words.readings.extend(
-                lines
-                    .iter()
-                    .map(|(node, line)| (node.clone(), Family::Journal, line.clone())),
-            );
+            for (node, line) in lines {
+                words = words.seen_on(node, Family::Journal, line);
+            }
             words
         }
         LoopSign::Flood { frames_per_s } => {

@@ -27,21 +27,20 @@ pub(super) fn describe(world: &World<'_>, at: &Element, fault: &StorageFault) ->
             format!("the name {host} of {at} does not resolve on {nodes}"),
             format!("Check the DNS server of {nodes}."),
         ),
-        // The server works for the other nodes.
-        (_, Some(server)) if is_unanswered && users.count() > fault.outages.len() => (
-            format!("{at} at {server} does not answer {nodes}"),
-            match &first.silent_hop {
+        (_, Some(server)) if is_unanswered => {
+            let step = match &first.silent_hop {
+                _ if users.count() <= fault.outages.len() => {
+                    format!("Check the power and the cable of server {server}.")
+                }
+                // The server works for the other nodes.
                 Some(interface) => format!(
                     "Check the VLAN and the cable of {}.",
                     name_port(world, &first.node, interface)
                 ),
                 None => format!("Check the path from {nodes} to {server}."),
-            },
-        ),
-        (_, Some(server)) if is_unanswered => (
-            format!("{at} at {server} does not answer {nodes}"),
-            format!("Check the power and the cable of server {server}."),
-        ),
+            };
+            (format!("{at} at {server} does not answer {nodes}"), step)
+        }
         (_, Some(server)) if fault.is_server_up => (
             format!("{server} answers, but does not serve {at} to {nodes}"),
             format!("Check the storage service on {server}."),

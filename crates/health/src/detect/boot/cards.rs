@@ -100,21 +100,15 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: BootForecast) -> Opti
     let (name, module) = (&card.name, &card.module);
     let version = &kernels.next.as_ref()?.version;
 
+    let blacklisted = |forecast: BootForecast| {
+        let text = format!("{module}, the driver of {name}, is blacklisted");
+        let key = ["blacklisted", name.as_str()];
+        Some(forecast.problem(&key, text, modprobe_remedy(module)))
+    };
     let (forecast, text) = match card.next_driver.as_ref()? {
-        blocked @ (NextDriver::Blacklisted | NextDriver::Refused) => {
-            // Something other than udev can still load a module that is only blacklisted.
-            let forecast = if *blocked == NextDriver::Refused {
-                if_lost
-            } else {
-                MightFail
-            };
-            let text = format!("{module}, the driver of {name}, is blacklisted");
-            return Some(forecast.problem(
-                &["blacklisted", name.as_str()],
-                text,
-                modprobe_remedy(module),
-            ));
-        }
+        // Something other than udev can still load a module that is only blacklisted.
+        NextDriver::Blacklisted => return blacklisted(MightFail),
+        NextDriver::Refused => return blacklisted(if_lost),
         // The driver that loads first gets the card.
         NextDriver::Claimed => {
             let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
