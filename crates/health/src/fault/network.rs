@@ -20,7 +20,7 @@ use crate::world::delay::Delay;
 crate::rules! {
     SWITCH_DOWN: "switch-down", Switch, AtOnce, ExpectedOnTarget, ACCEPTABLE, "the links are back";
     MTU_MISMATCH: "mtu-mismatch", Mtu, IfItLasts, Expected, ACCEPTABLE, "large frames pass again";
-    VLAN_MISSING: "vlan-missing", Vlan, IfItLasts, Expected, ACCEPTABLE, "no VLAN is missing any more";
+    VLAN_MISSING: "vlan-missing", Vlan, IfItLasts, Expected, ACCEPTABLE, "the VLANs in use are complete again";
     ADDRESS_DUPLICATE: "address-duplicate", Address, IfItLasts, NeverExpected, ACCEPTABLE, "only one machine uses the address";
     PORT_CHANGED: "port-changed", Bridge, IfItLasts, Expected, BINDING, "the configuration matches its cards again";
     BOND_LEFT_LACP: "bond-left-lacp", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
