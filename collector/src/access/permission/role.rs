@@ -70,92 +70,45 @@ use Scope::{No, OwnCluster, OwnNode, Yes};
 /// order of [`Caller::ALL`].
 pub type Row = (&'static str, [Scope; 4]);
 
+/// Every person can read the clusters that their certificate covers.
+const READS_CLUSTER: [Scope; 4] = [No, OwnCluster, OwnCluster, OwnCluster];
+const EVERYBODY: [Scope; 4] = [Yes; 4];
+
 pub const MATRIX: &[Row] = &[
     ("quorate.v1.Alerts/Mute", [No, No, OwnCluster, No]),
     ("quorate.v1.Alerts/Unmute", [No, No, OwnCluster, No]),
-    (
-        "quorate.v1.Alerts/ListMutes",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
+    ("quorate.v1.Alerts/ListMutes", READS_CLUSTER),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
-    (
-        "quorate.v1.Checks/Check",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Checks/Preview",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
+    ("quorate.v1.Checks/Check", READS_CLUSTER),
+    ("quorate.v1.Checks/Preview", READS_CLUSTER),
     ("quorate.v1.Checks/Begin", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Checks/End", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Checks/Break", [No, No, OwnCluster, No]),
-    (
-        "quorate.v1.Checks/ListMaintenances",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
+    ("quorate.v1.Checks/ListMaintenances", READS_CLUSTER),
     ("quorate.v1.Checks/AddNote", [No, OwnNode, OwnCluster, No]),
     (
         "quorate.v1.Checks/TestNetwork",
         [No, OwnCluster, OwnCluster, No],
     ),
-    (
-        "quorate.v1.Checks/GetRollout",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
+    ("quorate.v1.Checks/GetRollout", READS_CLUSTER),
     ("quorate.v1.Checks/ChangeRollout", [No, No, OwnCluster, No]),
-    (
-        "quorate.v1.Query/GetStatus",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/FindThings",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/GetReport",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/GetNetwork",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/GetPath",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/ListEvents",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/ListHistory",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/GetTrends",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/WhatIf",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/ListRisks",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/Export",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
+    ("quorate.v1.Query/GetStatus", READS_CLUSTER),
+    ("quorate.v1.Query/FindThings", READS_CLUSTER),
+    ("quorate.v1.Query/GetReport", READS_CLUSTER),
+    ("quorate.v1.Query/GetNetwork", READS_CLUSTER),
+    ("quorate.v1.Query/GetPath", READS_CLUSTER),
+    ("quorate.v1.Query/ListEvents", READS_CLUSTER),
+    ("quorate.v1.Query/ListHistory", READS_CLUSTER),
+    ("quorate.v1.Query/GetTrends", READS_CLUSTER),
+    ("quorate.v1.Query/WhatIf", READS_CLUSTER),
+    ("quorate.v1.Query/ListRisks", READS_CLUSTER),
+    ("quorate.v1.Query/Export", READS_CLUSTER),
     ("quorate.v1.Delivery/ListReceivers", [No, Yes, Yes, Yes]),
     ("quorate.v1.Delivery/TestReceiver", [No, No, Yes, No]),
     ("quorate.v1.Page/CreateLogin", [No, No, Yes, Yes]),
-    ("grpc.health.v1.Health", [Yes, Yes, Yes, Yes]),
-    ("grpc.reflection.v1.ServerReflection", [Yes, Yes, Yes, Yes]),
-    (
-        "grpc.reflection.v1alpha.ServerReflection",
-        [Yes, Yes, Yes, Yes],
-    ),
+    ("grpc.health.v1.Health", EVERYBODY),
+    ("grpc.reflection.v1.ServerReflection", EVERYBODY),
+    ("grpc.reflection.v1alpha.ServerReflection", EVERYBODY),
 ];
 
 /// An authorized caller with its role and scope. Every request that reaches a service carries one.
