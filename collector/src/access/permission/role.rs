@@ -180,6 +180,11 @@ pub fn authorize(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Authori
         None => Err(Status::permission_denied(format!(
             "this collector does not offer {called}: if it is older than this program, upgrade the collector"
         ))),
+        Some(No) if caller == Caller::Viewer && scope_of(Caller::Operator, called) != Some(No) => {
+            Err(Status::permission_denied(
+                "a viewer can only read. Ask an operator to do this, or get an operator's file from `quorate-collector add operator` on the collector's machine",
+            ))
+        }
         Some(No) => Err(Status::permission_denied(format!(
             "{called} is not allowed for the role {}",
             caller.as_str()
