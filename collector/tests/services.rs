@@ -53,7 +53,7 @@ fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
 }
 
 async fn serve() -> Channel {
-    let own = |_: &ClusterId| CollectorRole {
+    let own = CollectorRole {
         collector: COLLECTOR.to_owned(),
         epoch: 1,
         member_epoch: None,

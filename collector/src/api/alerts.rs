@@ -2,7 +2,6 @@
 //!
 //! The Checks service authorizes each request, and the task that owns the cluster stores the result.
 
-use std::fmt;
 use std::sync::Arc;
 
 use alerts::alert::{Mute, MuteRequest, NewMute};
@@ -22,14 +21,9 @@ use crate::cluster::keeper::state::AlertAnswer;
 const MESSAGE_BYTES: usize = 64 << 10;
 
 /// The implementation of the Alerts service.
+#[derive(Debug)]
 pub struct AlertsService {
     checks: Arc<ChecksService>,
-}
-
-impl fmt::Debug for AlertsService {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AlertsService").finish_non_exhaustive()
-    }
 }
 
 impl AlertsService {

@@ -279,7 +279,7 @@ async fn serve_http(listener: Option<HttpListener>, sources: MetricSources) {
 fn build_keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
     let identities = collector.identities();
     let is_member = identities.membership().is_some();
-    let own = move |_: &ClusterId| CollectorRole {
+    let own = CollectorRole {
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
         member_epoch: None,

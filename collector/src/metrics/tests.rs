@@ -25,7 +25,7 @@ struct Answer {
 }
 
 async fn ask(can_write: bool, method: Method, path: &str, accept: &str) -> Answer {
-    let own = |_: &_| CollectorRole {
+    let own = CollectorRole {
         collector: String::new(),
         epoch: 1,
         member_epoch: None,

@@ -24,12 +24,6 @@ pub(crate) struct ReceiverRow<'a> {
     pub(crate) receiver: &'a dyn Receiver,
 }
 
-impl std::fmt::Debug for ReceiverRow<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}", self.kind, self.receiver.name())
-    }
-}
-
 impl ReceiverRow<'_> {
     /// Returns the path of one of its keys, such as `receiver.slack.0.name`.
     pub(crate) fn key(&self, name: &str) -> String {

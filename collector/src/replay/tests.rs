@@ -244,7 +244,7 @@ fn later_start_has_the_same_conclusions() {
 async fn reload_reaches_all_keepers_and_their_recordings() {
     let dir = tempfile::tempdir().unwrap();
     let store = Recordings::open(dir.path().into());
-    let role = |_: &ClusterId| CollectorRole {
+    let role = CollectorRole {
         collector: String::new(),
         epoch: 1,
         member_epoch: None,

@@ -220,7 +220,7 @@ async fn serve(
     nodes: Vec<NodeName>,
     started: Arc<OnceLock<Keeper>>,
 ) {
-    let role = |_: &ClusterId| CollectorRole {
+    let role = CollectorRole {
         collector: COLLECTOR_ID.to_owned(),
         epoch: 1,
         member_epoch: None,

@@ -94,6 +94,12 @@ impl FailingStore {
     }
 }
 
+impl std::fmt::Debug for FailingStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FailingStore").finish_non_exhaustive()
+    }
+}
+
 #[tonic::async_trait]
 impl Ledger for FailingStore {
     async fn append(

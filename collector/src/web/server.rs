@@ -46,12 +46,6 @@ pub(crate) struct WebServer {
     pub(super) provider: Option<Provider>,
 }
 
-impl fmt::Debug for WebServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WebServer").finish_non_exhaustive()
-    }
-}
-
 impl WebServer {
     pub(super) fn new(
         settings: PageSettings,

@@ -403,7 +403,7 @@ fn receivers() -> Vec<ReceiverHealth> {
 
 fn keepers(collector: &Collector) -> Keepers {
     let identities = collector.identities();
-    let own = move |_: &ClusterId| CollectorRole {
+    let own = CollectorRole {
         collector: identities.id().to_owned(),
         epoch: identities.epoch(),
         member_epoch: None,

@@ -114,6 +114,7 @@ impl ClustersWithPendingAlerts {
 }
 
 /// The parameters for starting an actor.
+#[derive(Debug)]
 pub struct ActorOptions {
     pub cluster: ClusterId,
     /// The cluster's name, or empty if it follows with [`Keeper::set_name`].
@@ -137,14 +138,6 @@ pub struct ActorOptions {
     pub snapshot: Result<Snapshot, String>,
 }
 
-impl std::fmt::Debug for ActorOptions {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Beginning")
-            .field("cluster", &self.cluster)
-            .finish_non_exhaustive()
-    }
-}
-
 /// A handle to the task that owns one cluster's state. The task stops when the last clone is
 /// dropped.
 #[derive(Debug, Clone)]
@@ -154,12 +147,6 @@ pub struct Keeper {
     clock: CollectorClock,
     answer_cache: Arc<AnswerCache>,
     is_stopped: Arc<AtomicBool>,
-}
-
-impl std::fmt::Debug for KeeperCommand {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Command")
-    }
 }
 
 impl Keeper {

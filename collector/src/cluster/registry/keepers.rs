@@ -66,14 +66,11 @@ const SENT_AWAY_FOR: Duration = Duration::from_secs(120);
 const SPREAD_MS: u64 = 10_000;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A callback that returns this collector's id and epochs for a cluster. Called when the cluster's
-/// task starts.
-pub type RoleLookup = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
-
+#[derive(Debug)]
 pub struct Keepers {
     ledger: Arc<dyn Ledger>,
     version: &'static str,
-    own: Box<RoleLookup>,
+    own: CollectorRole,
     /// Which collector of the group handles which cluster. `None` for a standalone collector, which
     /// handles all.
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
@@ -102,12 +99,6 @@ pub struct Keepers {
     collector_problems: watch::Sender<Vec<v1::Problem>>,
 }
 
-impl std::fmt::Debug for Keepers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Keepers").finish_non_exhaustive()
-    }
-}
-
 impl Keepers {
     /// Creates an empty registry. `writer` is a random number, generated at each start of the
     /// collector.
@@ -115,12 +106,12 @@ impl Keepers {
         ledger: Arc<dyn Ledger>,
         version: &'static str,
         writer: u64,
-        own: impl Fn(&ClusterId) -> CollectorRole + Send + Sync + 'static,
+        own: CollectorRole,
     ) -> Self {
         Self {
             ledger,
             version,
-            own: Box::new(own),
+            own,
             placement: None,
             writer,
             declared: Mutex::default(),
@@ -250,7 +241,7 @@ impl Keepers {
             name: placed.map(|placed| placed.name.clone()).unwrap_or_default(),
             own: CollectorRole {
                 member_epoch,
-                ..(self.own)(cluster)
+                ..self.own.clone()
             },
             version: self.version,
             ledger: Arc::clone(&self.ledger),

@@ -132,7 +132,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pauses_whenever_alerts_cannot_be_sent() {
-        let role = |_: &ClusterId| CollectorRole {
+        let role = CollectorRole {
             collector: "collector".to_owned(),
             epoch: 1,
             member_epoch: None,

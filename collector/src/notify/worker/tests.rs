@@ -188,7 +188,7 @@ async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
         };
         ledger.append_now(cluster, Revision::default(), 1, &Arc::new(decision));
     }
-    let own = |_: &ClusterId| CollectorRole {
+    let own = CollectorRole {
         collector: "collector".to_owned(),
         epoch: 1,
         member_epoch: None,

@@ -196,7 +196,7 @@ pub struct Newest {
 
 /// A storage backend that holds one ledger per cluster.
 #[tonic::async_trait]
-pub trait Ledger: Send + Sync + 'static {
+pub trait Ledger: std::fmt::Debug + Send + Sync + 'static {
     /// Appends a batch if the ledger is at revision `expected`. The append continues if the future
     /// is dropped.
     async fn append(

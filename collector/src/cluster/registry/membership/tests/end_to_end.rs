@@ -161,7 +161,7 @@ impl Counting {
         let identities = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
         enrol(&identities, names);
         let identities = Arc::new(identities);
-        let own = |_: &ClusterId| CollectorRole {
+        let own = CollectorRole {
             collector: BOOT.to_owned(),
             epoch: 1,
             member_epoch: None,
