@@ -121,7 +121,7 @@ fn replay_and_inspect<'a>(
     let Input::Start(start) = first.input else {
         return Err(ReplayError::NoStart);
     };
-    let mut replay = Replay::new(*start, None, first.at, report)?;
+    let mut replay = Replay::new(*start, None, first.at, report);
 
     for line in 2.. {
         let Entry { at, input } = read_entry(&mut text, line)?;
@@ -137,7 +137,7 @@ fn replay_and_inspect<'a>(
                     replay.advance_to(replay.time_at(replay.now.mono_ms + SEGMENT_MS));
                 }
                 let unanswered = replay.unanswered;
-                replay = Replay::new(*start, Some(&replay.state), at, replay.report)?;
+                replay = Replay::new(*start, Some(&replay.state), at, replay.report);
                 replay.unanswered = unanswered;
             }
             Input::End => break,
@@ -213,7 +213,7 @@ impl<'a> Replay<'a> {
         earlier: Option<&KeeperState>,
         now: Now,
         report: &'a mut Report<'a>,
-    ) -> Result<Self, ReplayError> {
+    ) -> Self {
         let version = start.version.clone();
         report(now, Outcome::Start { version }, None);
 
@@ -227,7 +227,7 @@ impl<'a> Replay<'a> {
         }));
         state.refresh(now);
 
-        let view = state.view(now).ok_or(ReplayError::NoStart)?;
+        let view = state.current_view(now);
         let mut replay = Self {
             state,
             view,
@@ -237,7 +237,7 @@ impl<'a> Replay<'a> {
             report,
         };
         replay.settle();
-        Ok(replay)
+        replay
     }
 
     /// Runs the timers that are due before `until`.

@@ -223,7 +223,7 @@ fn later_start_has_the_same_conclusions() {
 
     // The cable is cut 20 s after all nodes have reported.
     let ignore: &mut Report<'_> = &mut |_, _, _| {};
-    let mut first_part = Replay::new(*start, None, at, ignore).unwrap();
+    let mut first_part = Replay::new(*start, None, at, ignore);
     for entry in entries.take_while(|entry| entry.at.mono_ms < 20_000) {
         first_part.advance_to(entry.at);
         first_part.play(entry.input);

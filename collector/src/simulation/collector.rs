@@ -18,6 +18,7 @@ use super::store::{FailingStore, Log, Observation};
 use super::{CLUSTER_ID, CLUSTER_NAME, VERSION};
 use crate::cluster::keeper::decoder::StreamDecoder;
 use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
+use crate::cluster::keeper::state::Input;
 use crate::cluster::keeper::{CollectorRole, hello};
 use crate::cluster::registry::keepers::Keepers;
 use crate::cluster::wall_clock;
@@ -232,7 +233,7 @@ async fn serve(
     let keeper = keepers.keeper(&cluster_id()).await.unwrap();
     keeper.set_name(CLUSTER_NAME.to_owned()).await;
     for node in nodes {
-        keeper.enrolled(node).await;
+        keeper.apply(Input::Enrolled(node)).await;
     }
     started.set(keeper).unwrap();
 

@@ -7,8 +7,6 @@ use std::time::Duration;
 use alerts::alert::{AlertStep, MuteRequest, Policy};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
-use health::cluster::IdentityRecords;
-use jiff::Timestamp;
 use proto::v1;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
@@ -151,7 +149,7 @@ pub struct Keeper {
 
 impl Keeper {
     /// Starts the actor.
-    pub fn start(options: ActorOptions) -> Option<Self> {
+    pub fn start(options: ActorOptions) -> Self {
         let clock = options.clock;
         let mut state = KeeperState::new(
             options.cluster.clone(),
@@ -168,18 +166,16 @@ impl Keeper {
             state.ledger_is_unread(why, clock.now());
         }
 
-        // The `?` never returns early: the first call of `view` on a new state always yields a
-        // view.
-        let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
+        let (publish, view) = watch::channel(Arc::new(state.current_view(clock.now())));
         let (commands, command_receiver) = mpsc::channel(MAX_COMMANDS);
         actor::begin(state, options, publish, command_receiver);
-        Some(Self {
+        Self {
             commands,
             view,
             clock,
             answer_cache: Arc::default(),
             is_stopped: Arc::default(),
-        })
+        }
     }
 
     pub fn view(&self) -> Arc<ClusterView> {
@@ -207,14 +203,12 @@ impl Keeper {
         greeting: Greeting,
         to_agent: mpsc::Sender<ToAgent>,
     ) -> Option<MailboxSender> {
-        let (opened, wait) = oneshot::channel();
-        let command = KeeperCommand::Open {
+        let open = |opened| KeeperCommand::Open {
             greeting: Box::new(greeting),
             to_agent,
             opened,
         };
-        self.commands.send(command).await.ok()?;
-        wait.await.ok()
+        self.request(open).await
     }
 
     /// Asks a node, and waits for its answer.
@@ -223,42 +217,28 @@ impl Keeper {
         node: &NodeName,
         question: v1::probe::Question,
     ) -> Result<String, QuestionError> {
-        let (answer, wait) = oneshot::channel();
-        let node = node.clone();
-        let command = KeeperCommand::Ask {
-            node,
+        let asked = self.request(|answer| KeeperCommand::Ask {
+            node: node.clone(),
             question,
             answer,
-        };
-        self.commands
-            .send(command)
-            .await
-            .map_err(|_| QuestionError::Ends)?;
-        wait.await.map_err(|_| QuestionError::Ends)?
+        });
+        asked.await.ok_or(QuestionError::Ends)?
     }
 
     /// Sends a maintenance request and waits until the result is on disk. `None` means the outcome is
     /// unknown.
     pub async fn maintenance(&self, ask: MaintenanceRequest) -> Option<MaintenanceAnswer> {
-        let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
-        self.commands
-            .send(KeeperCommand::Maintenance { ask, answer })
-            .await
-            .ok()?;
-        timeout(MAINTENANCE_TIMEOUT, wait).await.ok()?.ok()
+        let answer = self.request(|answer| KeeperCommand::Maintenance { ask, answer });
+        timeout(MAINTENANCE_TIMEOUT, answer).await.ok()?
     }
 
     /// Requests a mute or its end, and waits until it is on disk. `None` means the
     /// outcome is unknown.
     pub async fn change_mute(&self, ask: MuteRequest) -> Option<AlertAnswer> {
-        let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
-        self.commands
-            .send(KeeperCommand::Alerts { ask, answer })
-            .await
-            .ok()?;
-        timeout(MAINTENANCE_TIMEOUT, wait).await.ok()?.ok()
+        let answer = self.request(|answer| KeeperCommand::Alerts { ask, answer });
+        timeout(MAINTENANCE_TIMEOUT, answer).await.ok()?
     }
 
     /// Reports that an alert was delivered, or never will be.
@@ -281,37 +261,6 @@ impl Keeper {
         self.apply(Input::Enrolled(node)).await;
     }
 
-    /// Reports when a node joined.
-    pub async fn enrolled_since(&self, node: NodeName, since: Timestamp) {
-        self.apply(Input::EnrolledSince(node, since)).await;
-    }
-
-    /// Reports that a node has left the nodelist, although its certificate is still valid.
-    pub async fn left(&self, node: NodeName) {
-        self.apply(Input::Left(node)).await;
-    }
-
-    /// Reports that a node was revoked, which ends its stream.
-    pub async fn revoked(&self, node: NodeName) {
-        self.apply(Input::Revoked(node)).await;
-    }
-
-    /// Removes a node from the cluster.
-    pub async fn forgotten(&self, node: NodeName) {
-        self.apply(Input::Forgotten(node)).await;
-    }
-
-    /// Sets the revocations.
-    pub async fn set_identity_records(&self, records: IdentityRecords) {
-        self.apply(Input::Identities(records)).await;
-    }
-
-    /// Sets the warnings about items, such as certificates, that expire within a month and do not
-    /// renew automatically.
-    pub async fn set_expiry_reminders(&self, sentences: Vec<String>) {
-        self.apply(Input::Reminders(sentences)).await;
-    }
-
     /// Passes on an input that needs no answer. A request that the caller answers itself is only
     /// recorded.
     pub(crate) async fn apply(&self, input: Input) {
@@ -320,25 +269,19 @@ impl Keeper {
 
     /// Waits until the store of recordings has been given the latest inputs.
     pub(crate) async fn save_recording(&self) {
-        let (done, wait) = oneshot::channel();
-        self.send(KeeperCommand::SaveRecording(done)).await;
         // If the actor has stopped, there is nothing more to save.
-        let _ = wait.await;
+        self.request(KeeperCommand::SaveRecording).await;
     }
 
     /// Waits until the actor responds. Returns `false` if it has stopped.
     pub async fn is_responsive(&self) -> bool {
-        let (taken, wait) = oneshot::channel();
-        self.send(KeeperCommand::Ping(taken)).await;
-        wait.await.is_ok()
+        self.request(KeeperCommand::Ping).await.is_some()
     }
 
     /// Waits until the published view of the cluster is recent enough to base a verdict on.
     pub async fn refresh(&self) {
-        let (done, wait) = oneshot::channel();
-        self.send(KeeperCommand::Refresh(done)).await;
-        // Ignore the error: if the actor has stopped, the caller gets its last view.
-        let _ = wait.await;
+        // If the actor has stopped, the caller gets its last view.
+        self.request(KeeperCommand::Refresh).await;
     }
 
     /// Stops the actor and ends its streams.
@@ -354,6 +297,16 @@ impl Keeper {
 
     pub fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Acquire)
+    }
+
+    /// Sends a command, and waits for its answer. Returns `None` if the actor has stopped.
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> KeeperCommand,
+    ) -> Option<T> {
+        let (answer, wait) = oneshot::channel();
+        self.send(command(answer)).await;
+        wait.await.ok()
     }
 
     async fn send(&self, command: KeeperCommand) {

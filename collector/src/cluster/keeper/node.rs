@@ -146,10 +146,6 @@ impl NodeState {
         }
     }
 
-    pub(super) fn closed(&mut self) {
-        self.stream = None;
-    }
-
     pub(super) fn note_heard(&mut self, now: Now) {
         self.heard_ms = Some(now.mono_ms);
         self.is_silent = false;

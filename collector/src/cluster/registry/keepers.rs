@@ -39,8 +39,6 @@ pub enum KeepersError {
     Elsewhere(CollectorMember),
     #[error("no member decides for this cluster just now; try again in a few seconds")]
     NoDecider,
-    #[error("the cluster's task did not start")]
-    NotStarted,
 }
 
 impl From<KeepersError> for Status {
@@ -49,9 +47,7 @@ impl From<KeepersError> for Status {
             KeepersError::Elsewhere(member) => {
                 proto::redirect::to(&member.addresses, error.to_string())
             }
-            KeepersError::NoDecider | KeepersError::NotStarted => {
-                Self::unavailable(error.to_string())
-            }
+            KeepersError::NoDecider => Self::unavailable(error.to_string()),
         }
     }
 }
@@ -256,7 +252,7 @@ impl Keepers {
             snapshot,
         };
 
-        let keeper = Keeper::start(options).ok_or(KeepersError::NotStarted)?;
+        let keeper = Keeper::start(options);
         keepers.insert(cluster.clone(), keeper.clone());
         self.alert_news
             .send_modify(|owing| owing.update(&keeper.view()));

@@ -17,6 +17,7 @@ use crate::access::identity::expiry::Expiry;
 use crate::access::identity::node::{EnrolmentState, KnownCluster, KnownNode};
 use crate::access::identity::{Identities, IdentityError};
 use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::keeper::state::Input;
 use crate::cluster::registry::keepers::Keepers;
 
 /// The refresh interval while the identities are unchanged. Needed because expiry warnings depend on
@@ -116,7 +117,7 @@ impl Roster {
             let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
             if roster.records != records {
                 roster.records = records.clone();
-                keeper.set_identity_records(records).await;
+                keeper.apply(Input::Identities(records)).await;
             }
             if roster.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
                 send_enrolment_state(&keeper, &node).await;
@@ -173,19 +174,20 @@ impl ClusterRoster {
         }
         if !sentences.iter().copied().eq(&self.reminders) {
             self.reminders = sentences.into_iter().cloned().collect();
-            keeper.set_expiry_reminders(self.reminders.clone()).await;
+            keeper.apply(Input::Reminders(self.reminders.clone())).await;
         }
     }
 }
 
 async fn send_enrolment_state(keeper: &Keeper, node: &KnownNode) {
+    let name = node.name.clone();
     match node.standing {
         EnrolmentState::Enrolled => {
-            keeper.enrolled(node.name.clone()).await;
-            keeper.enrolled_since(node.name.clone(), node.since).await;
+            keeper.enrolled(name.clone()).await;
+            keeper.apply(Input::EnrolledSince(name, node.since)).await;
         }
-        EnrolmentState::Left => keeper.left(node.name.clone()).await,
-        EnrolmentState::Revoked => keeper.revoked(node.name.clone()).await,
-        EnrolmentState::Removed => keeper.forgotten(node.name.clone()).await,
+        EnrolmentState::Left => keeper.apply(Input::Left(name)).await,
+        EnrolmentState::Revoked => keeper.apply(Input::Revoked(name)).await,
+        EnrolmentState::Removed => keeper.apply(Input::Forgotten(name)).await,
     }
 }

@@ -27,7 +27,7 @@ use super::collector::node_name;
 use super::faults::Faults;
 use super::{Simulation, corosync_conf};
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceRequest};
+use crate::cluster::keeper::state::{BeginMaintenance, Input, MaintenanceRequest};
 
 /// The site of a story that extends no other.
 const USUAL_SITE: &str = "extends = 'simulated/mlag-pair'\n";
@@ -237,7 +237,7 @@ impl Story {
             ["repeats", "the", "last", "report"] => agent.repeat_report(site),
             ["is", "revoked"] => {
                 agent.dials_at_ms = u64::MAX;
-                collector.ask(async |keeper| keeper.revoked(node_name(node)).await);
+                collector.ask(async |keeper| keeper.apply(Input::Revoked(node_name(node))).await);
             }
             ["drops", dropped, "from", "the", "nodelist"] => {
                 conf.nodes

@@ -41,12 +41,16 @@ pub(crate) struct Entry {
 pub(crate) enum Input {
     Start(Box<Start>),
     Named(String),
+    /// A node got a certificate, or had one when the collector started.
     Enrolled(NodeName),
     EnrolledSince(NodeName, Timestamp),
+    /// A node has left the nodelist, although its certificate is still valid.
     Left(NodeName),
     Revoked(NodeName),
     Forgotten(NodeName),
     Identities(IdentityRecords),
+    /// The warnings about items, such as certificates, that expire within a month and do not renew
+    /// automatically.
     Reminders(Vec<String>),
     /// The configuration was reloaded.
     Declared(Arc<Site>),
@@ -104,8 +108,8 @@ impl KeeperState {
             Input::Left(node) => self.left(&node),
             Input::Revoked(node) => self.revoked(&node),
             Input::Forgotten(node) => self.forgotten(&node),
-            Input::Identities(records) => self.set_identity_records(records),
-            Input::Reminders(sentences) => self.set_expiry_reminders(sentences),
+            Input::Identities(records) => self.rules.set_identity_records(records),
+            Input::Reminders(sentences) => self.rules.set_reminders(sentences),
             Input::Declared(site) => {
                 self.rules.set_site(site);
                 self.has_changed = true;

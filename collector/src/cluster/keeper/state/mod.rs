@@ -157,11 +157,6 @@ impl KeeperState {
         self.mark_changed(name);
     }
 
-    /// Sets the revocations.
-    pub fn set_identity_records(&mut self, records: IdentityRecords) {
-        self.rules.set_identity_records(records);
-    }
-
     /// Removes a node from the cluster.
     pub fn forgotten(&mut self, name: &NodeName) {
         self.revoked(name);
@@ -260,11 +255,6 @@ impl KeeperState {
         self.ask_ledger(now);
     }
 
-    /// Forgets a stream that has ended on either side. Produces no `Output::End`.
-    pub fn closed(&mut self, stream: StreamId) {
-        self.drop_stream(stream);
-    }
-
     /// Sends a question to a node. The answer comes as an output with the returned id.
     pub fn ask(
         &mut self,
@@ -326,14 +316,14 @@ impl KeeperState {
 
     /// Returns a new view if anything has changed since the last one.
     pub fn view(&mut self, now: Now) -> Option<ClusterView> {
-        if !self.has_changed {
-            return None;
-        }
+        self.has_changed.then(|| self.current_view(now))
+    }
 
+    pub(crate) fn current_view(&mut self, now: Now) -> ClusterView {
         self.has_changed = false;
         self.update_node_views(now);
         let problems = self.events.problems_for_view(now);
-        Some(ClusterView {
+        ClusterView {
             cluster: self.cluster.clone(),
             name: self.name.clone(),
             own: self.own.clone(),
@@ -355,7 +345,7 @@ impl KeeperState {
             revision: self.events.revision(),
             last_place: self.events.last_place(),
             too_large: self.too_large,
-        })
+        }
     }
 
     /// Updates the views of changed nodes, and passes them to the rules.
@@ -444,12 +434,13 @@ impl KeeperState {
     }
 
     fn end_stream(&mut self, stream: StreamId, refusal: StreamRefusal) {
-        self.drop_stream(stream);
+        self.closed(stream);
         self.outputs.push_back(Output::End { stream, refusal });
     }
 
-    /// Forgets a stream with its queued events, and fails the questions that were sent on it.
-    fn drop_stream(&mut self, stream: StreamId) {
+    /// Forgets a stream that has ended on either side, with its queued events, and fails the questions
+    /// that were sent on it. Produces no `Output::End`.
+    pub fn closed(&mut self, stream: StreamId) {
         self.events.close_queue(stream);
         let ended = self.questions.fail_for_stream(stream);
         self.output_answers(ended);
@@ -458,9 +449,7 @@ impl KeeperState {
             return;
         };
         let node = self.node_mut(&name);
-        if node.stream.as_ref().is_some_and(|open| open.id == stream) {
-            node.closed();
-        }
+        node.stream.take_if(|open| open.id == stream);
         self.mark_changed(&name);
     }
 

@@ -19,12 +19,6 @@ impl KeeperState {
         }
     }
 
-    /// Sets the reminders about items, such as certificates, that expire within a month and do not
-    /// renew automatically.
-    pub fn set_expiry_reminders(&mut self, sentences: Vec<String>) {
-        self.rules.set_reminders(sentences);
-    }
-
     /// Forgets a node that left the nodelist, and refuses its streams from now on.
     pub fn left(&mut self, name: &NodeName) {
         if let Some(stream) = self.stream_id(name) {

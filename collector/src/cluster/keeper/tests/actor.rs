@@ -73,7 +73,7 @@ fn keeper_with_permits(ledger: Arc<Memory>, tick_permits: Arc<Semaphore>) -> Kee
         recordings: None,
         snapshot: Ok(snapshot),
     };
-    Keeper::start(beginning).unwrap()
+    Keeper::start(beginning)
 }
 
 pub(crate) struct Agent {
