@@ -60,7 +60,7 @@ pub(crate) fn basis(
             ..Cluster::clone(&view.seen)
         },
         maintenances: view.maintenances.clone(),
-        found: fresh_answers.add_to_findings(Arc::clone(&view.found)),
+        found: fresh_answers.add_to_findings(&view.found),
         ceph_answers: fresh_answers.ceph,
         is_holder: maintenance.is_some_and(|maintenance| maintenance.grant.owner == asker),
         now,

@@ -94,7 +94,7 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
     agent(&keeper, "pve-04", None).await;
     let found = ask_without_ceph(&keeper)
         .await
-        .add_to_findings(Arc::default());
+        .add_to_findings(&Arc::default());
     let mut sentences: Vec<String> = found.iter().map(|one| one.news.to_string()).collect();
     sentences.sort_unstable();
     expect![[r#"

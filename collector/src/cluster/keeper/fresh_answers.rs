@@ -50,9 +50,9 @@ impl Hang {
 impl FreshAnswers {
     /// Returns `found` plus the findings for nodes whose `/etc/pve` hangs, which the rules may not
     /// have seen yet.
-    pub(crate) fn add_to_findings(&self, found: Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
+    pub(crate) fn add_to_findings(&self, found: &Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
         if self.hanging.is_empty() {
-            return found;
+            return Arc::clone(found);
         }
 
         let mut all = found.to_vec();

@@ -36,11 +36,12 @@ pub(super) struct RuleDecisions {
 #[derive(Debug)]
 pub(super) struct RuleEngine {
     pub(super) cluster: Cluster,
-    declared: Declarations,
+    pub(super) declared: Declarations,
     watch: ProblemWatch,
     maintenance_watch: watch::MaintenanceWatch,
-    found: Arc<Vec<Finding>>,
-    votes: Arc<[votes::PartitionVotes]>,
+    /// The findings of the last run, and the votes that the nodes reported then.
+    pub(super) found: Arc<Vec<Finding>>,
+    pub(super) votes: Vec<votes::PartitionVotes>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
     /// Whether the baselines of open problems have been restored.
@@ -57,7 +58,7 @@ impl RuleEngine {
             declared,
             maintenance_watch: watch::MaintenanceWatch::default(),
             found: Arc::default(),
-            votes: Arc::default(),
+            votes: Vec::new(),
             seen: Arc::default(),
             schedule,
             has_recalled: false,
@@ -171,7 +172,7 @@ impl RuleEngine {
                 self.found = Arc::new(found);
                 self.schedule.stay_awake(now.mono_ms);
             }
-            self.votes = votes::partitions(&self.cluster, now).into();
+            self.votes = votes::partitions(&self.cluster, now);
         }
 
         let found = Arc::clone(&self.found);
@@ -195,15 +196,6 @@ impl RuleEngine {
             problems: steps.unwrap_or_default(),
             maintenances: maintenance_steps.unwrap_or_default(),
         }
-    }
-
-    /// Returns the votes that the nodes reported as of the last run of the rules.
-    pub(super) fn votes(&self) -> Arc<[votes::PartitionVotes]> {
-        Arc::clone(&self.votes)
-    }
-
-    pub(super) fn declared(&self) -> &Declarations {
-        &self.declared
     }
 
     /// Returns the input for the rules: the cluster's current state with thresholds and
@@ -237,11 +229,6 @@ impl RuleEngine {
     /// Returns the faults that are no longer found but cannot close yet, each with the reason.
     pub(super) fn unconfirmed(&self) -> BTreeMap<RecordId, String> {
         self.watch.unconfirmed()
-    }
-
-    /// Returns the findings of the last run.
-    pub(super) fn findings(&self) -> Arc<Vec<Finding>> {
-        Arc::clone(&self.found)
     }
 }
 

@@ -224,11 +224,11 @@ pub struct Unavailable {
 
 impl Unavailable {
     /// Creates the value from an explanation and advice for the user. `remedy` can be empty.
-    pub fn new(kind: ReasonKind, sentence: String, remedy: String) -> Self {
+    pub fn new(kind: ReasonKind, sentence: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             kind,
-            sentence,
-            remedy,
+            sentence: sentence.into(),
+            remedy: remedy.into(),
         }
     }
 }

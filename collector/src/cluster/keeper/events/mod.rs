@@ -10,11 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert;
-use alerts::problem::ProblemTransition;
 use facts::name::NodeName;
 use judge::maintenance::record::MaintenanceTransition;
-
-pub(super) use steps::StepOutcome;
 
 use super::decoder::NewEvent;
 use super::pending_steps::PendingSteps;
@@ -57,14 +54,6 @@ pub enum LedgerRequest {
     Read { after: Revision },
 }
 
-/// The changes to problems, maintenances and alerts that are written in the same batch as the events.
-#[derive(Debug, Default)]
-struct DecidedSteps {
-    transitions: Vec<ProblemTransition>,
-    maintenances: Vec<MaintenanceTransition>,
-    alerts: Vec<alert::AlertTransition>,
-}
-
 #[derive(Debug)]
 pub(super) struct Events {
     writer: u64,
@@ -78,9 +67,10 @@ pub(super) struct Events {
     in_flight: Option<PendingDecision>,
     write_error: Option<String>,
     superseded: Option<u64>,
-    steps: PendingSteps,
-    maintenance_news: Vec<StepOutcome<MaintenanceTransition>>,
-    alert_news: Vec<StepOutcome<alert::AlertTransition>>,
+    pub(super) steps: PendingSteps,
+    /// The changes that were persisted (`true`) or lost, until their requests are answered.
+    pub(super) maintenance_outcomes: Vec<(MaintenanceTransition, bool)>,
+    pub(super) alert_outcomes: Vec<(alert::AlertTransition, bool)>,
     is_unread: bool,
 }
 
@@ -93,8 +83,8 @@ impl Events {
             epoch,
             revision: snapshot.revision,
             steps: PendingSteps::after(&snapshot.kept),
-            maintenance_news: Vec::new(),
-            alert_news: Vec::new(),
+            maintenance_outcomes: Vec::new(),
+            alert_outcomes: Vec::new(),
             kept: snapshot.kept,
             queues: BTreeMap::new(),
             last_turn: StreamId(0),
@@ -329,38 +319,32 @@ impl Events {
         // Problem changes go into the same batch as the late events that caused them, so both are
         // persisted atomically.
         self.steps.add_late_lines(&late, now);
-        let decided = DecidedSteps {
-            transitions: self.steps.take_problems(),
-            maintenances: self.steps.take_maintenances(),
-            alerts: self.steps.take_alerts(),
-        };
-        self.new_decision(events, decided)
-    }
-
-    /// Builds a batch for the ledger, or returns `None` if it would be empty.
-    fn new_decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
-        let DecidedSteps {
-            transitions,
-            maintenances,
-            alerts,
-        } = decided;
-        let has_no_steps = transitions.is_empty() && maintenances.is_empty() && alerts.is_empty();
-        if events.is_empty() && has_no_steps {
+        if events.is_empty() && self.steps.is_empty() {
             return None;
         }
 
+        Some(Decision {
+            transitions: self.steps.take_problems(),
+            maintenances: self.steps.take_maintenances(),
+            alerts: self.steps.take_alerts(),
+            ..self.new_decision(events)
+        })
+    }
+
+    /// Builds a batch with a new id that has only these events.
+    fn new_decision(&mut self, events: Vec<TakenEvent>) -> Decision {
         self.decisions = self.decisions.wrapping_add(1);
         let id = DecisionId {
             writer: self.writer,
             number: self.decisions,
         };
-        Some(Decision {
+        Decision {
             id,
             events,
-            transitions,
-            maintenances,
-            alerts,
-        })
+            transitions: Vec::new(),
+            maintenances: Vec::new(),
+            alerts: Vec::new(),
+        }
     }
 
     /// Handles the response to an append. Returns the event sources (node and spool) that have
@@ -486,10 +470,10 @@ impl Events {
 
         let mut events = Vec::new();
         if let Some(batch) = pending.decision {
-            self.record_lost_steps(batch.maintenances.clone(), batch.alerts.clone());
+            self.record_outcomes(&batch.maintenances, &batch.alerts, false);
             events.clone_from(&batch.events);
         }
-        let decision = self.new_decision(events, DecidedSteps::default());
+        let decision = (!events.is_empty()).then(|| self.new_decision(events));
         self.in_flight = Some(PendingDecision {
             decision: decision.map(Arc::new),
             phase: pending.phase,
@@ -499,7 +483,7 @@ impl Events {
     /// Drops the queued maintenance and alert changes, and records that they will never be written.
     fn lose_queued_steps(&mut self) {
         let (maintenances, alerts) = (self.steps.take_maintenances(), self.steps.take_alerts());
-        self.record_lost_steps(maintenances, alerts);
+        self.record_outcomes(&maintenances, &alerts, false);
     }
 
     /// Records that a batch is on disk, and returns the sources of its events.
@@ -507,12 +491,7 @@ impl Events {
         self.in_flight = None;
         self.write_error = None;
 
-        for step in &decision.maintenances {
-            self.maintenance_news.push(StepOutcome::Kept(step.clone()));
-        }
-        for step in &decision.alerts {
-            self.alert_news.push(StepOutcome::Kept(step.clone()));
-        }
+        self.record_outcomes(&decision.maintenances, &decision.alerts, true);
 
         let mut rows = BTreeSet::new();
         for event in &decision.events {
@@ -528,7 +507,7 @@ impl Events {
         if let Some(pending) = self.in_flight.take()
             && let Some(batch) = pending.decision
         {
-            self.record_lost_steps(batch.maintenances.clone(), batch.alerts.clone());
+            self.record_outcomes(&batch.maintenances, &batch.alerts, false);
         }
         self.lose_queued_steps();
         for queue in self.queues.values_mut() {

@@ -4,21 +4,12 @@
 use std::sync::Arc;
 
 use alerts::alert::{self, Alerts};
+use alerts::problem::Problems;
 use alerts::problem::late::{self, LateLine};
-use alerts::problem::{ProblemTransition, Problems};
 use judge::maintenance::record::{MaintenanceTransition, Maintenances};
 
 use super::Events;
 use crate::cluster::keeper::Now;
-
-/// Whether a requested change to a maintenance or an alert was persisted.
-#[derive(Debug, Clone, PartialEq)]
-pub(in crate::cluster::keeper) enum StepOutcome<S> {
-    /// The change is on disk.
-    Kept(S),
-    /// The change was not written and never will be.
-    Lost(S),
-}
 
 impl Events {
     /// Records a past crash, unless a problem has it already.
@@ -58,13 +49,6 @@ impl Events {
             + in_flight.map_or(0, |decision| decision.transitions.len())
     }
 
-    pub(in crate::cluster::keeper) fn queue_problem_steps(
-        &mut self,
-        steps: Vec<ProblemTransition>,
-    ) {
-        self.steps.decide(steps);
-    }
-
     /// Returns the maintenances including unwritten changes, or `None` if no more changes can be made
     /// now.
     pub(in crate::cluster::keeper) fn maintenances(&self) -> Option<&Maintenances> {
@@ -88,11 +72,6 @@ impl Events {
         Arc::clone(&self.kept.alerts)
     }
 
-    /// Applies alert changes in memory, and queues them for the ledger.
-    pub(in crate::cluster::keeper) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
-        self.steps.decide_alerts(steps);
-    }
-
     /// Records and returns whether the ledger is unwritable. Once a slow ledger is recorded as
     /// unwritable, no timer is needed to detect that.
     pub(in crate::cluster::keeper) fn record_error(&mut self, now: Now) -> bool {
@@ -105,37 +84,18 @@ impl Events {
         !self.is_unread && self.superseded.is_none()
     }
 
-    /// Records that these maintenance and alert changes will never be written.
-    pub(super) fn record_lost_steps(
+    /// Records that these maintenance and alert changes are on disk (`is_kept`), or never will be.
+    pub(super) fn record_outcomes(
         &mut self,
-        maintenances: impl IntoIterator<Item = MaintenanceTransition>,
-        alerts: impl IntoIterator<Item = alert::AlertTransition>,
+        maintenances: &[MaintenanceTransition],
+        alerts: &[alert::AlertTransition],
+        is_kept: bool,
     ) {
-        self.maintenance_news
-            .extend(maintenances.into_iter().map(StepOutcome::Lost));
-        self.alert_news
-            .extend(alerts.into_iter().map(StepOutcome::Lost));
-    }
-
-    /// Applies maintenance changes in memory, and queues them for the ledger.
-    pub(in crate::cluster::keeper) fn decide_maintenances(
-        &mut self,
-        steps: Vec<MaintenanceTransition>,
-    ) {
-        self.steps.decide_maintenances(steps);
-    }
-
-    /// Takes the maintenance changes that were persisted or lost since the last call.
-    pub(in crate::cluster::keeper) fn take_maintenance_outcomes(
-        &mut self,
-    ) -> Vec<StepOutcome<MaintenanceTransition>> {
-        std::mem::take(&mut self.maintenance_news)
-    }
-
-    /// Takes the alert changes that were persisted or lost since the last call.
-    pub(in crate::cluster::keeper) fn take_alert_outcomes(
-        &mut self,
-    ) -> Vec<StepOutcome<alert::AlertTransition>> {
-        std::mem::take(&mut self.alert_news)
+        for step in maintenances {
+            self.maintenance_outcomes.push((step.clone(), is_kept));
+        }
+        for step in alerts {
+            self.alert_outcomes.push((step.clone(), is_kept));
+        }
     }
 }

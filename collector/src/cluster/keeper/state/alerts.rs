@@ -8,7 +8,6 @@ use alerts::alert::{
 
 use super::{KeeperState, Output};
 use crate::cluster::keeper::Now;
-use crate::cluster::keeper::events::StepOutcome;
 use crate::cluster::rival::Claim;
 
 /// The most passes over the alerts in one update. One pass can enable the next: first a root cause
@@ -38,8 +37,7 @@ impl KeeperState {
     /// collector claims the cluster.
     pub(super) fn decide_alerts(&mut self, now: Now) {
         self.record_backward_clock_jump(now);
-        let (name, found) = (self.cluster_name(), self.rules.findings());
-        let votes = self.rules.votes();
+        let name = self.cluster_name();
 
         for _ in 0..ROUNDS {
             let (Some(alerts), Some(problems)) = (self.events.alerts(), self.events.problems())
@@ -48,10 +46,10 @@ impl KeeperState {
             };
             let input = AlertInput {
                 problems,
-                findings: &found,
+                findings: &self.rules.found,
                 cluster_name: &name,
                 cluster_id: self.cluster.as_str(),
-                votes: &votes,
+                votes: &self.rules.votes,
                 rollout: self
                     .events
                     .maintenances()
@@ -62,7 +60,7 @@ impl KeeperState {
             if steps.is_empty() {
                 return;
             }
-            self.events.decide_alerts(steps);
+            self.events.steps.decide_alerts(steps);
         }
     }
 
@@ -84,7 +82,9 @@ impl KeeperState {
             at_unix_ms: now.unix_ms,
             step: AlertStep::ClockRead,
         };
-        self.events.decide_alerts(vec![before_jump, after_jump]);
+        self.events
+            .steps
+            .decide_alerts(vec![before_jump, after_jump]);
     }
 
     /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer
@@ -94,6 +94,7 @@ impl KeeperState {
         if self.is_pending_delivery(&step) {
             let at_unix_ms = now.unix_ms;
             self.events
+                .steps
                 .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
             self.ask_ledger(now);
         }
@@ -138,12 +139,12 @@ impl KeeperState {
             return not_now("too many requests are waiting for the ledger");
         }
 
-        match ask.step(alerts, problems, &self.rules.findings(), now.unix_ms) {
+        match ask.step(alerts, problems, &self.rules.found, now.unix_ms) {
             Err(refused) => Some(AlertAnswer::Refused(refused)),
             Ok(step) => {
                 let at_unix_ms = now.unix_ms;
                 let step = AlertTransition { at_unix_ms, step };
-                self.events.decide_alerts(vec![step.clone()]);
+                self.events.steps.decide_alerts(vec![step.clone()]);
                 self.rules.schedule.has_news = true;
                 self.alerts_asked.push((question, step));
                 self.ask_ledger(now);
@@ -154,12 +155,7 @@ impl KeeperState {
 
     /// Answers the mute requests whose change was persisted or lost.
     pub(super) fn answer_mute_requests(&mut self) {
-        for news in self.events.take_alert_outcomes() {
-            let (step, is_kept) = match news {
-                StepOutcome::Kept(step) => (step, true),
-                StepOutcome::Lost(step) => (step, false),
-            };
-
+        for (step, is_kept) in std::mem::take(&mut self.events.alert_outcomes) {
             for (question, _) in self
                 .alerts_asked
                 .extract_if(.., |(_, asked)| *asked == step)

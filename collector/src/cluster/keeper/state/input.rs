@@ -144,7 +144,7 @@ impl KeeperState {
                 member_epoch: None,
                 ..self.own.clone()
             },
-            declared: self.rules.declared().clone(),
+            declared: self.rules.declared.clone(),
             cluster: self.rules.cluster.clone(),
             maintenances: self.events.maintenances().cloned().map(Arc::new),
             last_problem: self.events.problems().map_or(0, Problems::last),

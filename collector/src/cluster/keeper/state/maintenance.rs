@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, Output};
 use crate::cluster::keeper::Now;
-use crate::cluster::keeper::events::StepOutcome;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::rival::Claim;
 
@@ -148,7 +147,7 @@ impl KeeperState {
         {
             let scene = self.rules.scene(&maintenances, now);
             let scene = scene.with_ceph_answers(&begin.fresh_answers.ceph);
-            let found = begin.fresh_answers.add_to_findings(self.rules.findings());
+            let found = begin.fresh_answers.add_to_findings(&self.rules.found);
             let verdict = check::check_as_holder(&scene, &found, &begin.request);
             return self.answer_retry(question, maintenance, verdict);
         }
@@ -171,7 +170,7 @@ impl KeeperState {
             at_unix_ms: now.unix_ms,
             step,
         };
-        self.events.decide_maintenances(vec![step.clone()]);
+        self.events.steps.decide_maintenances(vec![step.clone()]);
 
         let after = self.events.maintenances();
         answer.maintenance =
@@ -187,7 +186,7 @@ impl KeeperState {
 
     /// Returns the maintenances including unwritten changes, or why this collector cannot decide now.
     fn maintenances_if_deciding(&self, now: Now) -> Result<Maintenances, Unavailable> {
-        let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
+        let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, "");
         if self.claim() != Claim::Held {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
             return Err(not_now(ReasonKind::AuthorityUnsettled, sentence));
@@ -276,7 +275,7 @@ impl KeeperState {
             }
             MaintenanceRequest::Rollout(asked) => {
                 let (outcome, step) =
-                    rollout::decide(&scene, &self.rules.findings(), maintenances, asked);
+                    rollout::decide(&scene, &self.rules.found, maintenances, asked);
                 (outcome, step.map(MaintenanceStep::Rollout))
             }
         };
@@ -296,7 +295,7 @@ impl KeeperState {
         let request = &begin.request;
         let scene = self.rules.scene(maintenances, now);
         let scene = &scene.with_ceph_answers(&begin.fresh_answers.ceph);
-        let found = begin.fresh_answers.add_to_findings(self.rules.findings());
+        let found = begin.fresh_answers.add_to_findings(&self.rules.found);
         let verdict = check::check(scene, &found, request);
 
         let mut step = None;
@@ -311,39 +310,26 @@ impl KeeperState {
         (MaintenanceAnswer::with_verdict(verdict, status), step)
     }
 
-    /// Answers the maintenance requests whose change was persisted or lost.
+    /// Sends each request its prepared answer once its change is persisted, or UNKNOWN if that was lost.
     pub(super) fn answer_finished_maintenance_requests(&mut self) {
-        for news in self.events.take_maintenance_outcomes() {
-            let (step, is_kept) = match news {
-                StepOutcome::Kept(step) => (step, true),
-                StepOutcome::Lost(step) => (step, false),
-            };
-
-            let answered = self
+        for (step, is_kept) in std::mem::take(&mut self.events.maintenance_outcomes) {
+            for asked in self
                 .maintenances_asked
                 .extract_if(.., |asked| asked.step == step)
-                .collect();
-            self.answer_maintenance_requests(answered, is_kept);
-        }
-    }
-
-    /// Sends each request its prepared answer if the change was persisted (`is_kept`), and
-    /// otherwise UNKNOWN.
-    fn answer_maintenance_requests(&mut self, answered: Vec<PendingMaintenance>, is_kept: bool) {
-        for asked in answered {
-            let response = if is_kept {
-                asked.answer
-            } else {
-                let sentence = "not saved, because another change came at the same moment";
-                let (sentence, remedy) = (sentence.to_owned(), "try again".to_owned());
-                let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
-                let verdict = asked.answer.verdict.as_ref();
-                MaintenanceAnswer::unknown(verdict.map(|verdict| &verdict.request), why)
-            };
-            self.outputs.push_back(Output::Reserved {
-                question: asked.question,
-                response: Box::new(response),
-            });
+            {
+                let response = if is_kept {
+                    asked.answer
+                } else {
+                    let sentence = "not saved, because another change came at the same moment";
+                    let why = Unavailable::new(ReasonKind::NotRecorded, sentence, "try again");
+                    let verdict = asked.answer.verdict.as_ref();
+                    MaintenanceAnswer::unknown(verdict.map(|verdict| &verdict.request), why)
+                };
+                self.outputs.push_back(Output::Reserved {
+                    question: asked.question,
+                    response: Box::new(response),
+                });
+            }
         }
     }
 

@@ -331,8 +331,8 @@ impl KeeperState {
             nodes: self.views.clone(),
             ledger_error: self.events.write_error(now),
             seen: self.rules.cluster(),
-            declared: self.rules.declared().clone(),
-            found: self.rules.findings(),
+            declared: self.rules.declared.clone(),
+            found: Arc::clone(&self.rules.found),
             recovering: self.rules.recovering(&problems),
             unconfirmed: self.rules.unconfirmed(),
             problems,
@@ -406,8 +406,8 @@ impl KeeperState {
             self.rules.schedule.stay_awake(now.mono_ms);
         }
 
-        self.events.queue_problem_steps(decided.problems);
-        self.events.decide_maintenances(decided.maintenances);
+        self.events.steps.decide(decided.problems);
+        self.events.steps.decide_maintenances(decided.maintenances);
         self.decide_alerts(now);
         self.has_changed = true;
     }
