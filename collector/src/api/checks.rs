@@ -22,7 +22,7 @@ use crate::access::permission::quota::permit_of;
 use crate::access::permission::refusal::{RefusalReason, Refusals};
 use crate::access::permission::role::{AuthorizedCaller, authorized_caller};
 use crate::api::ceph::{self, Reuse};
-use crate::api::enrol::{check_name_length, parse_node_name};
+use crate::api::enrol::{check_name_length, parse_node_name, parse_node_names};
 use crate::api::export::verdict_id;
 use crate::api::judged_verdict::{self, basis};
 use crate::api::maintenance::{self, MaintenanceView};
@@ -137,21 +137,17 @@ impl ChecksService {
                     cluster.name,
                     error_chain(&error)
                 );
-                return Err(Unavailable::new(
-                    ReasonKind::NothingKnown,
-                    sentence,
-                    String::new(),
-                ));
+                return Err(Unavailable::new(ReasonKind::NothingKnown, sentence, ""));
             }
         };
 
         keeper.refresh().await;
         let view = keeper.view();
         if let Err(why) = self.keepers.confirm_still_decider(&view).await {
-            let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();
+            let remedy = "ask again in a moment; `quorate status` shows the members";
             return Err(Unavailable::new(
                 ReasonKind::AuthorityUnsettled,
-                why.to_owned(),
+                why,
                 remedy,
             ));
         }
@@ -171,7 +167,6 @@ impl ChecksService {
 
         let sentence = "it is not settled which collector decides for the cluster";
         let remedy = "only one can decide: `quorate status` shows which nodes know another one";
-        let (sentence, remedy) = (sentence.to_owned(), remedy.to_owned());
         Err(Unavailable::new(
             ReasonKind::AuthorityUnsettled,
             sentence,
@@ -238,22 +233,6 @@ impl ChecksService {
         run_blocking(judge).await
     }
 
-    /// Runs `look` on the current maintenances, on a blocking thread.
-    pub(crate) async fn with_maintenance_view<T: Send + 'static>(
-        &self,
-        keeper: Keeper,
-        look: impl FnOnce(&MaintenanceView<'_>) -> Result<T, Status> + Send + 'static,
-    ) -> Result<T, Status> {
-        let look = move || {
-            let view = keeper.view();
-            look(&MaintenanceView {
-                view: &view,
-                now: keeper.now(),
-            })
-        };
-        run_blocking(look).await
-    }
-
     /// Passes a maintenance request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
     pub(super) async fn change_maintenance(
@@ -297,8 +276,8 @@ impl ChecksService {
         let to_judge = ask.to_judge().cloned();
         let id = verdict_id(&self.keepers, Occasion::Change, keeper.now());
         let mut answer = keeper.maintenance(ask).await.unwrap_or_else(|| {
-            let sentence = "the change might not be saved".to_owned();
-            let remedy = "check with `quorate maintenance`".to_owned();
+            let sentence = "the change might not be saved";
+            let remedy = "check with `quorate maintenance`";
             let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
             MaintenanceAnswer::unknown(to_judge.as_ref(), why)
         });
@@ -319,15 +298,20 @@ impl ChecksService {
                 .map(|maintenance| maintenances.message(maintenance));
             Ok(maintenance::maintenance_response(answer, maintenance))
         };
-        self.with_maintenance_view(keeper, respond).await
+        with_maintenance_view(keeper, respond).await
     }
 }
 
-fn parse_node_names(names: &[String]) -> Result<Vec<NodeName>, Status> {
-    names
-        .iter()
-        .map(|name| parse_node_name("nodes", name.clone()))
-        .collect()
+/// Runs `look` on the current maintenances, on a blocking thread.
+async fn with_maintenance_view<T: Send + 'static>(
+    keeper: Keeper,
+    look: impl FnOnce(&MaintenanceView<'_>) -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    let look = move || {
+        let (view, now) = (&keeper.view(), keeper.now());
+        look(&MaintenanceView { view, now })
+    };
+    run_blocking(look).await
 }
 
 fn node_names_in(part: &Element) -> Vec<String> {
@@ -486,9 +470,7 @@ impl Checks for ChecksService {
         let caller = authorized_caller(&request)?;
         let cluster = self.authorize(&caller, &request.into_inner().cluster, &[])?;
         let keeper = self.listing_keeper(&cluster).await?;
-        let list = self
-            .with_maintenance_view(keeper, |maintenances| maintenances.list())
-            .await?;
+        let list = with_maintenance_view(keeper, |maintenances| maintenances.list()).await?;
         Ok(Response::new(list))
     }
 
@@ -502,14 +484,12 @@ impl Checks for ChecksService {
         let keeper = self.listing_keeper(&cluster).await?;
         let mut answers = rollout::PlanAnswers::default();
         if !request.is_watch {
-            let waiting = self
-                .with_maintenance_view(keeper.clone(), rollout::waiting_nodes)
-                .await?;
+            let waiting = with_maintenance_view(keeper.clone(), rollout::waiting_nodes).await?;
             answers = rollout::collect_plan_answers(&keeper, waiting).await;
         }
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = self.listing_keeper(&cluster).await?;
-        let message = self.with_maintenance_view(keeper, move |known| {
+        let message = with_maintenance_view(keeper, move |known| {
             rollout::rollout_message(known, &answers, &request)
         });
         message.await.map(Response::new)

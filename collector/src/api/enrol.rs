@@ -241,6 +241,14 @@ fn parse_nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
     names.collect()
 }
 
+/// Parses the request field `nodes`.
+pub(crate) fn parse_node_names(names: &[String]) -> Result<Vec<NodeName>, Status> {
+    names
+        .iter()
+        .map(|name| parse_node_name("nodes", name.clone()))
+        .collect()
+}
+
 /// Parses a node name from the request field `field`.
 pub(crate) fn parse_node_name(field: &str, name: String) -> Result<NodeName, Status> {
     check_name_length(field, &name)?;

@@ -202,27 +202,19 @@ impl AgentStream {
                 message = self.messages.message() => message,
                 () = mailbox.closed() => return,
             };
-            let taken = match message {
-                Ok(Some(message)) => {
-                    let bytes = message.encoded_len();
-                    let taken = decoder.take(message, keeper.now());
-                    taken
-                        .map(|arrived| (arrived, bytes))
-                        .map_err(StreamStop::from)
-                }
+            let message = match message {
+                Ok(Some(message)) => message,
                 Ok(None) => return,
-                Err(status) => Err(StreamStop::from(status)),
+                Err(status) => return mailbox.end(self.log_stream_end(status.into())).await,
             };
-            match taken {
-                Ok((arrived, bytes)) => {
-                    if !mailbox.send(arrived, bytes).await {
-                        return;
-                    }
-                }
-                Err(why) => {
-                    let why = self.log_stream_end(why);
-                    return mailbox.end(why).await;
-                }
+
+            let bytes = message.encoded_len();
+            let arrived = match decoder.take(message, keeper.now()) {
+                Ok(arrived) => arrived,
+                Err(refusal) => return mailbox.end(self.log_stream_end(refusal.into())).await,
+            };
+            if !mailbox.send(arrived, bytes).await {
+                return;
             }
         }
     }

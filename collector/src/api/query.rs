@@ -60,6 +60,11 @@ impl QueryService {
     pub fn service(keepers: Arc<Keepers>, receivers: Receivers) -> QueryServer<Self> {
         QueryServer::new(Self { keepers, receivers }).max_decoding_message_size(MESSAGE_BYTES)
     }
+
+    /// Returns the handle to the only cluster with this id or name that the caller can see.
+    async fn keeper<T: Sync>(&self, request: &Request<T>, cluster: &str) -> Result<Keeper, Status> {
+        find_cluster::single_keeper(&self.keepers, &authorized_caller(request)?, cluster).await
+    }
 }
 
 #[tonic::async_trait]
@@ -110,25 +115,18 @@ impl Query for QueryService {
         &self,
         request: Request<v1::FindThingsRequest>,
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
-        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
-        let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         keeper.refresh().await;
 
-        let find = move || {
-            let _permit = permit;
-            find_things(&keeper.view(), &wanted, keeper.now())
-        };
-        run_blocking(find).await.map(Response::new)
+        answer_from_view(keeper, request, find_things).await
     }
 
     async fn get_report(
         &self,
         request: Request<v1::GetReportRequest>,
     ) -> Result<Response<v1::GetReportResponse>, Status> {
-        let caller = authorized_caller(&request)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let name = known_node(&keeper, &wanted.node)?;
         let view = keeper.view();
         let node = view
@@ -153,54 +151,38 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetNetworkRequest>,
     ) -> Result<Response<v1::GetNetworkResponse>, Status> {
-        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
-        let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let trace = move || {
-            let _permit = permit;
-            network(&keeper.view(), &wanted.node, keeper.now())
-        };
-        run_blocking(trace).await.map(Response::new)
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
+        answer_from_view(keeper, request, |view, wanted, now| {
+            network(view, &wanted.node, now)
+        })
+        .await
     }
 
     async fn get_path(
         &self,
         request: Request<v1::GetPathRequest>,
     ) -> Result<Response<v1::GetPathResponse>, Status> {
-        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
-        let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let trace = move || {
-            let _permit = permit;
-            trace_path(&keeper.view(), &wanted, keeper.now())
-        };
-        run_blocking(trace).await.map(Response::new)
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
+        answer_from_view(keeper, request, trace_path).await
     }
 
     async fn what_if(
         &self,
         request: Request<v1::WhatIfRequest>,
     ) -> Result<Response<v1::WhatIfResponse>, Status> {
-        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
-        let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let failures = parse_failures(&wanted.failures)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
+        let failures = parse_failures(&request.get_ref().failures)?;
         keeper.apply(Input::WhatIf(failures.clone())).await;
 
-        let simulate = move || {
-            let _permit = permit;
-            what_if(&keeper.view(), failures, keeper.now())
-        };
-        run_blocking(simulate).await.map(Response::new)
+        answer_from_view(keeper, request, |view, _, now| what_if(view, failures, now)).await
     }
 
     async fn export(
         &self,
         request: Request<v1::ExportRequest>,
     ) -> Result<Response<v1::ExportResponse>, Status> {
-        let caller = authorized_caller(&request)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         export(&self.keepers, &keeper, wanted)
             .await
             .map(Response::new)
@@ -210,23 +192,19 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListRisksRequest>,
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
-        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
-        let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
-        let simulate = move || {
-            let _permit = permit;
-            risks(&keeper.view(), wanted.with_pairs, keeper.now())
-        };
-        run_blocking(simulate).await.map(Response::new)
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
+        answer_from_view(keeper, request, |view, wanted, now| {
+            risks(view, wanted.with_pairs, now)
+        })
+        .await
     }
 
     async fn get_trends(
         &self,
         request: Request<v1::GetTrendsRequest>,
     ) -> Result<Response<v1::GetTrendsResponse>, Status> {
-        let caller = authorized_caller(&request)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
@@ -241,9 +219,8 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<Self::ListEventsStream>, Status> {
-        let caller = authorized_caller(&request)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(parse_node_name(name)?),
@@ -270,9 +247,8 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListHistoryRequest>,
     ) -> Result<Response<Self::ListHistoryStream>, Status> {
-        let caller = authorized_caller(&request)?;
+        let keeper = self.keeper(&request, &request.get_ref().cluster).await?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
@@ -395,6 +371,17 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 ) -> Result<T, Status> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| Status::internal(format!("the simulation failed: {error}")))?
+}
+
+/// Computes an answer on a blocking thread. The thread holds the request, and so its quota permit,
+/// even if the caller has gone.
+async fn answer_from_view<R: Send + 'static, T: Send + 'static>(
+    keeper: Keeper,
+    request: Request<R>,
+    answer: impl FnOnce(&ClusterView, &R, Now) -> Result<T, Status> + Send + 'static,
+) -> Result<Response<T>, Status> {
+    let work = move || answer(&keeper.view(), request.get_ref(), keeper.now());
+    run_blocking(work).await.map(Response::new)
 }
 
 /// Builds the current status of one cluster.

@@ -18,7 +18,7 @@ use tonic::Status;
 use views::convert::IntoMessage;
 
 use crate::api::ceph::{self, Reuse};
-use crate::api::enrol::parse_node_name;
+use crate::api::enrol::{parse_node_name, parse_node_names};
 use crate::api::judged_verdict::basis;
 use crate::api::maintenance::{MaintenanceView, parse_required_reason};
 use crate::api::node_questions;
@@ -44,14 +44,10 @@ pub(crate) fn parse_change_request(
         }
     };
     let reason = parse_required_reason(&request.reason)?;
-    let mut nodes = Vec::new();
-    for name in &request.nodes {
-        nodes.push(parse_node_name("nodes", name.clone())?);
-    }
 
     Ok(MaintenanceRequest::Rollout(RolloutRequest {
         change,
-        nodes,
+        nodes: parse_node_names(&request.nodes)?,
         must_reboot: request.must_reboot,
         decision: Decision { by, reason },
     }))

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use proto::v1::fleet_server::FleetServer;
+use proto::v1::query_server::QueryServer;
 use tonic::service::Routes;
 use tonic_health::server::HealthReporter;
 
@@ -24,8 +26,8 @@ pub async fn routes(
     let (health, health_service) = tonic_health::server::health_reporter();
     let fleet = FleetService::service(Arc::clone(&keepers), addresses, refusals);
     let query = QueryService::service(keepers, receivers);
-    mark_serving(&health, &fleet).await;
-    mark_serving(&health, &query).await;
+    health.set_serving::<FleetServer<FleetService>>().await;
+    health.set_serving::<QueryServer<QueryService>>().await;
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
@@ -38,11 +40,4 @@ pub async fn routes(
         .add_service(reflection().build_v1()?)
         .add_service(reflection().build_v1alpha()?);
     Ok((routes, health))
-}
-
-async fn mark_serving<S: tonic::server::NamedService>(
-    health: &tonic_health::server::HealthReporter,
-    _service: &S,
-) {
-    health.set_serving::<S>().await;
 }

@@ -145,7 +145,8 @@ impl HistoryReader {
             }
 
             let is_event_next = match (events.page.front(), steps.page.front()) {
-                (Some(event), Some(step)) => is_before(event, step),
+                // On a tie the event comes first, because events explain problems.
+                (Some(event), Some(step)) => event.event.kept_unix_ms <= step.step.at_unix_ms,
                 (Some(_), None) => true,
                 (None, _) => false,
             };
@@ -203,12 +204,6 @@ impl<T> Pages<T> {
         self.read_up_to = page.last().map_or(self.read_up_to, place);
         self.page = page.into();
     }
-}
-
-/// Whether the event sorts before the problem change. On a tie it does, because events explain
-/// problems.
-fn is_before(event: &LedgerEvent, step: &LedgerStep) -> bool {
-    event.event.kept_unix_ms <= step.step.at_unix_ms
 }
 
 /// Returns the cursor before the newest `last` entries, counting events and problem changes
