@@ -28,7 +28,7 @@ use crate::api::history;
 use crate::api::lookup::find_things;
 use crate::api::network::{network, trace_path};
 use crate::api::problems::{pending_reset, problems};
-use crate::api::receivers::{self, ReceiverHealth, Receivers};
+use crate::api::receivers::{self, Receivers};
 use crate::api::trends::trends_response;
 use crate::api::what_if::{parse_failures, risks, what_if};
 use crate::cluster::keeper::Now;
@@ -387,7 +387,7 @@ async fn answer_from_view<R: Send + 'static, T: Send + 'static>(
 /// Builds the current status of one cluster.
 pub(crate) fn cluster_status(
     view: &ClusterView,
-    receivers: &[ReceiverHealth],
+    receivers: &[v1::Receiver],
     request: &v1::GetStatusRequest,
     now: Now,
 ) -> v1::ClusterStatus {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use proto::v1;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -13,7 +14,6 @@ use super::delivery_record::DeliveryRecord;
 use super::own::collector_watch::CollectorWatch;
 use super::receivers::OpenReceiver;
 use super::test_message::{self, TestError};
-use crate::api::receivers::ReceiverHealth;
 use crate::cluster::wall_clock;
 
 /// How long a restart of a receiver's service can take.
@@ -184,15 +184,18 @@ impl DeliveryHealth {
     }
 
     /// Returns the health of every configured receiver, for the API and the metrics.
-    pub(crate) fn all(&self) -> Vec<ReceiverHealth> {
+    pub(crate) fn all(&self) -> Vec<v1::Receiver> {
         let mut all = Vec::new();
         for (name, state) in self.lock().iter() {
             let failure = state.failure.as_ref();
-            all.push(ReceiverHealth {
+            all.push(v1::Receiver {
                 name: name.clone(),
                 kind: state.kind.to_owned(),
-                failing_since_unix_ms: failure.map_or(0, |failure| failure.since_unix_ms),
-                why: failure.map_or(String::new(), |failure| failure.why.clone()),
+                pending: None,
+                failing_since_unix_ms: failure.map(|failure| failure.since_unix_ms),
+                error: failure
+                    .map(|failure| failure.why.clone())
+                    .filter(|why| !why.is_empty()),
                 last_delivered_unix_ms: state
                     .record
                     .as_ref()

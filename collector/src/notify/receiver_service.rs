@@ -14,7 +14,6 @@ use super::receivers::find_name;
 use super::{DeliveryHealth, DeliveryService, Transport};
 use crate::access::permission::rate_limit::RateLimit;
 use crate::access::permission::role::authorized_caller;
-use crate::api::receivers::ReceiverHealth;
 
 const MESSAGE_BYTES: usize = 1 << 10;
 /// For each receiver, from all callers together. Tests must not use up a service's own limit.
@@ -58,12 +57,7 @@ impl Delivery for ReceiverService {
         &self,
         _: Request<v1::ListReceiversRequest>,
     ) -> Result<Response<v1::ListReceiversResponse>, Status> {
-        let receivers = self
-            .health
-            .all()
-            .iter()
-            .map(ReceiverHealth::message)
-            .collect();
+        let receivers = self.health.all();
         Ok(Response::new(v1::ListReceiversResponse { receivers }))
     }
 

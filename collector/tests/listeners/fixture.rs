@@ -23,7 +23,6 @@ use quorate_collector::access::permission::peer::peer;
 use quorate_collector::access::permission::refusal::{RefusalReason, Refusals};
 use quorate_collector::api::alerts::AlertsService;
 use quorate_collector::api::checks::ChecksService;
-use quorate_collector::api::receivers::ReceiverHealth;
 use quorate_collector::api::routes::routes;
 use quorate_collector::api::serve::{Collector, ENROLMENT_OPEN_ON, LISTENING_ON, Listen};
 use quorate_collector::cluster::keeper::CollectorRole;
@@ -385,18 +384,18 @@ impl Fixture {
 }
 
 /// Returns the status of the fixture's alert receivers. Delivery to the second one fails.
-fn receivers() -> Vec<ReceiverHealth> {
-    let well = ReceiverHealth {
+fn receivers() -> Vec<v1::Receiver> {
+    let well = v1::Receiver {
         name: "ops-mail".to_owned(),
         kind: "mail".to_owned(),
-        ..ReceiverHealth::default()
+        ..v1::Receiver::default()
     };
-    let failing = ReceiverHealth {
+    let failing = v1::Receiver {
         name: "ops-slack".to_owned(),
         kind: "slack".to_owned(),
-        failing_since_unix_ms: 1_800_000_000_000,
-        why: "answered 403".to_owned(),
-        last_delivered_unix_ms: None,
+        failing_since_unix_ms: Some(1_800_000_000_000),
+        error: Some("answered 403".to_owned()),
+        ..v1::Receiver::default()
     };
     vec![well, failing]
 }

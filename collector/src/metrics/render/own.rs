@@ -39,7 +39,7 @@ pub(super) fn write_verdict_counts(snapshot: &MetricsSnapshot, lines: &mut Metri
 
 pub(super) fn write_receivers_failing(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for receiver in &snapshot.receivers {
-        let is_failing = receiver.failing_since_unix_ms != 0;
+        let is_failing = receiver.failing_since_unix_ms.is_some();
         lines.add(&[&receiver.name, &receiver.kind], u8::from(is_failing));
     }
 }
@@ -49,9 +49,8 @@ pub(super) fn write_receivers_failing_since(
     lines: &mut MetricLines<'_>,
 ) {
     for receiver in &snapshot.receivers {
-        if receiver.failing_since_unix_ms != 0 {
-            let since = ms_to_seconds(receiver.failing_since_unix_ms);
-            lines.add(&[&receiver.name, &receiver.kind], since);
+        if let Some(since_ms) = receiver.failing_since_unix_ms {
+            lines.add(&[&receiver.name, &receiver.kind], ms_to_seconds(since_ms));
         }
     }
 }

@@ -7,7 +7,6 @@ use health::state::{Measures, State};
 use health::world::votes::PartitionVotes;
 
 use crate::access::permission::refusal::RefusalReason;
-use crate::api::receivers::ReceiverHealth;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::rule_engine::votes_of;
 use crate::cluster::keeper::view::ClusterView;
@@ -21,7 +20,7 @@ pub(super) struct MetricsSnapshot {
     pub(super) connections: usize,
     pub(super) refusals: Vec<(RefusalReason, u64)>,
     pub(super) given: [(&'static str, u64); 4],
-    pub(super) receivers: Vec<ReceiverHealth>,
+    pub(super) receivers: Vec<proto::v1::Receiver>,
     pub(super) collector_problems: Vec<proto::v1::Problem>,
     pub(super) clusters: Vec<ClusterMetrics>,
 }

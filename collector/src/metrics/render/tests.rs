@@ -13,7 +13,6 @@ use views::convert::IntoMessage as _;
 
 use super::*;
 use crate::access::permission::refusal::RefusalReason;
-use crate::api::receivers::ReceiverHealth;
 use crate::cluster::keeper::view::{ClusterView, NodeView};
 use crate::cluster::keeper::{CollectorRole, Now};
 use crate::cluster::rival::Claim;
@@ -107,17 +106,17 @@ pub(super) fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
         refusals: vec![(RefusalReason::NoCertificate, 2)],
         given: [("GO", 1), ("WARN", 0), ("NO-GO", 2), ("UNKNOWN", 0)],
         receivers: vec![
-            ReceiverHealth {
+            proto::v1::Receiver {
                 name: "slack-ops".to_owned(),
                 kind: "slack".to_owned(),
-                ..ReceiverHealth::default()
+                ..proto::v1::Receiver::default()
             },
-            ReceiverHealth {
+            proto::v1::Receiver {
                 name: "mail-ops".to_owned(),
                 kind: "mail".to_owned(),
-                failing_since_unix_ms: 1_799_999_999_500,
-                why: "550 secret".to_owned(),
-                last_delivered_unix_ms: None,
+                failing_since_unix_ms: Some(1_799_999_999_500),
+                error: Some("550 secret".to_owned()),
+                ..proto::v1::Receiver::default()
             },
         ],
         collector_problems: vec![proto::v1::Problem {
