@@ -221,7 +221,6 @@ struct TlsListener<H: Admission> {
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
     handshakes: Arc<Connections>,
-    recent: Mutex<RateLimit>,
     established: mpsc::Sender<Connection<H::Client>>,
 }
 
@@ -240,7 +239,6 @@ pub fn open<H: Admission>(
         connections,
         refusals,
         handshakes: Connections::new(MAX_HANDSHAKES, MAX_PER_ADDRESS),
-        recent: Mutex::new(RateLimit::new(MAX_PER_MINUTE)),
         established: sender,
     });
     Incoming {
@@ -268,12 +266,12 @@ impl<H: Admission> TlsListener<H> {
     /// that are dropped first count neither towards the batch nor towards their address's rate
     /// limit.
     async fn start_handshakes(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
-        let mut started = 0;
+        let (mut started, mut recent) = (0, RateLimit::new(MAX_PER_MINUTE));
         // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
         while let Some((tcp, address, arrived)) = tokio::task::unconstrained(waiting.recv()).await {
             if arrived.elapsed() > MAX_WAIT {
                 self.refusals.refuse(RefusalReason::GaveWay, address, "");
-            } else if self.is_over_rate_limit(address) {
+            } else if !recent.admit(source(address), Instant::now()) {
                 self.refusals
                     .refuse(RefusalReason::TooManyHandshakes, address, "");
             } else {
@@ -284,17 +282,6 @@ impl<H: Admission> TlsListener<H> {
                 }
             }
         }
-    }
-
-    /// Whether the address is over its rate limit. If not, counts this handshake.
-    fn is_over_rate_limit(&self, address: SocketAddr) -> bool {
-        let (from, now) = (source(address), Instant::now());
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_too_many = recent.is_too_many(from, now);
-        if !is_too_many {
-            recent.add(from, now);
-        }
-        is_too_many
     }
 
     fn spawn_handshake(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {

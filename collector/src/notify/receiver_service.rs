@@ -40,13 +40,12 @@ impl ReceiverService {
 
     fn count_test(&self, name: &str) -> Result<(), Status> {
         let mut tests = self.tests.lock().unwrap_or_else(PoisonError::into_inner);
-        if tests.is_too_many(name.to_owned(), Instant::now()) {
+        if !tests.admit(name.to_owned(), Instant::now()) {
             return Err(Status::resource_exhausted(format!(
                 "{name} was just tested {TESTS_PER_MINUTE} times; try again in a minute"
             )));
         }
 
-        tests.add(name.to_owned(), Instant::now());
         Ok(())
     }
 }

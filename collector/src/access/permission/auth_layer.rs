@@ -20,34 +20,30 @@ use crate::access::permission::role;
 #[derive(Debug, Clone)]
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
-    quota: Arc<Quota>,
-    checks_roles: bool,
+    /// `None` if the clients are unauthenticated, so that they have neither a role nor a quota.
+    quota: Option<Arc<Quota>>,
 }
 
 impl AuthLayer {
     /// Creates the layer for clients with a certificate.
     pub(crate) fn for_peers(refusals: Arc<Refusals>) -> Self {
-        Self {
-            refusals,
-            quota: Arc::new(Quota::new(PER_CERTIFICATE)),
-            checks_roles: true,
-        }
+        let quota = Some(Arc::new(Quota::new(PER_CERTIFICATE)));
+        Self { refusals, quota }
     }
 
     /// Creates the layer for unauthenticated clients. Their listener serves only enrolment.
     pub(crate) fn for_unauthenticated(refusals: Arc<Refusals>) -> Self {
         Self {
             refusals,
-            quota: Arc::new(Quota::new(PER_CERTIFICATE)),
-            checks_roles: false,
+            quota: None,
         }
     }
 
     /// Attaches the caller's identity and quota permit to the request, or rejects it.
     fn admit(&self, request: &mut Request<Body>) -> Result<(), Status> {
-        if !self.checks_roles {
+        let Some(quota) = &self.quota else {
             return Ok(());
-        }
+        };
 
         let peer = request.extensions().get::<Peer>();
         let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
@@ -58,7 +54,7 @@ impl AuthLayer {
                     .refuse_request(RefusalReason::NotAllowed, peer, status)
             },
         )?;
-        let permit = self.quota.acquire(&peer.identity).inspect_err(|status| {
+        let permit = quota.acquire(&peer.identity).inspect_err(|status| {
             self.refusals
                 .refuse_request(RefusalReason::TooManyQuestions, peer, status);
         })?;

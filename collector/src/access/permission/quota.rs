@@ -56,13 +56,12 @@ impl Quota {
         })?;
 
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        if recent.is_too_many(caller.to_string(), Instant::now()) {
+        if !recent.admit(caller.to_string(), Instant::now()) {
             return Err(Status::resource_exhausted(format!(
                 "{service}: you reached the limit of {per_minute} requests a minute; try again in a minute"
             )));
         }
 
-        recent.add(caller.to_string(), Instant::now());
         Ok(QuotaPermit(Arc::new(permit)))
     }
 }

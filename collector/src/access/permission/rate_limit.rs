@@ -62,6 +62,15 @@ impl<K: Ord + Clone> RateLimit<K> {
         *count += 1;
     }
 
+    /// Counts an attempt, unless the source has used them all. Returns whether it is allowed.
+    pub(crate) fn admit(&mut self, from: K, now: Instant) -> bool {
+        let is_allowed = !self.is_too_many(from.clone(), now);
+        if is_allowed {
+            self.add(from, now);
+        }
+        is_allowed
+    }
+
     /// Takes back one attempt.
     pub(crate) fn refund(&mut self, from: &K) {
         if let Some((_, count)) = self.by_source.get_mut(from) {

@@ -3,6 +3,7 @@
 //! A flood fills neither the log nor memory. Each reason gets a limited number of log lines per
 //! time window, followed by the number of suppressed lines.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,7 +21,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident $word:literal = $sentence:literal,)+) => {
         /// The reason why a connection or request was refused.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum RefusalReason {
             $($(#[$doc])* $name,)+
         }
@@ -116,34 +117,20 @@ impl RefusalCount {
 }
 
 /// Counts and logs all connections and requests that the running collector refuses.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Refusals {
-    counts: Mutex<Vec<(RefusalReason, RefusalCount)>>,
-}
-
-impl Default for Refusals {
-    fn default() -> Self {
-        let none = RefusalReason::ALL
-            .iter()
-            .map(|reason| (*reason, RefusalCount::default()))
-            .collect();
-        Self {
-            counts: Mutex::new(none),
-        }
-    }
+    counts: Mutex<BTreeMap<RefusalReason, RefusalCount>>,
 }
 
 impl Refusals {
     /// Counts a refusal and logs it, subject to the rate limit. `detail` can be empty.
     pub fn refuse(&self, reason: RefusalReason, address: SocketAddr, detail: impl Display) {
         let now = Instant::now();
-        let mut is_logged = false;
-        for (counted, count) in self.lock().iter_mut() {
-            if *counted == reason {
-                log_suppressed(reason, count.end_expired_window(now));
-                is_logged = count.record_refusal(now);
-            }
-        }
+        let mut counts = self.lock();
+        let count = counts.entry(reason).or_default();
+        log_suppressed(reason, count.end_expired_window(now));
+        let is_logged = count.record_refusal(now);
+        drop(counts);
 
         if is_logged {
             let detail = detail.to_string();
@@ -171,21 +158,16 @@ impl Refusals {
 
     /// Returns the number of refusals for this reason since the collector started.
     pub fn count(&self, reason: RefusalReason) -> u64 {
-        self.lock()
-            .iter()
-            .find(|(counted, _)| *counted == reason)
-            .map_or(0, |(_, count)| count.total)
+        self.lock().get(&reason).map_or(0, |count| count.total)
     }
 
-    /// Returns a consistent snapshot of the counts of all reasons.
+    /// Returns the counts of all reasons.
     pub fn counts(&self) -> Vec<(RefusalReason, u64)> {
-        self.lock()
-            .iter()
-            .map(|(reason, count)| (*reason, count.total))
-            .collect()
+        let all = RefusalReason::ALL.iter();
+        all.map(|reason| (*reason, self.count(*reason))).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<(RefusalReason, RefusalCount)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RefusalReason, RefusalCount>> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
