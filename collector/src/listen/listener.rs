@@ -8,7 +8,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -90,7 +90,9 @@ pub trait Admission: Send + Sync + 'static {
     ) -> Result<AdmittedClient<Self::Client>, Refusal>;
 
     /// The maximum lifetime of any connection.
-    fn max_lifetime(&self) -> Option<Duration>;
+    fn max_lifetime(&self) -> Option<Duration> {
+        None
+    }
 
     /// Sees a connection before its handshake, and within the handshake's limits. Returns `None`
     /// if it has answered the client itself.
@@ -136,10 +138,6 @@ impl Admission for PeerAdmission {
             owner: known.serial,
             not_after: Some(known.not_after),
         })
-    }
-
-    fn max_lifetime(&self) -> Option<Duration> {
-        None
     }
 }
 
@@ -342,7 +340,6 @@ impl<H: Admission> TlsListener<H> {
             tls,
             client: admitted.client,
             closed,
-            is_closed: false,
             _entry: entry,
         };
         // Check the certificate again: if it was revoked before this connection was registered,
@@ -423,7 +420,6 @@ pub struct Connection<G> {
     tls: TlsStream<TcpStream>,
     client: G,
     closed: oneshot::Receiver<()>,
-    is_closed: bool,
     _entry: ConnectionEntry,
 }
 
@@ -433,7 +429,6 @@ impl<G> Connection<G> {
             tls: self.tls,
             client,
             closed: self.closed,
-            is_closed: self.is_closed,
             _entry: self._entry,
         }
     }
@@ -441,10 +436,7 @@ impl<G> Connection<G> {
     /// Fails if the collector has closed this connection. Otherwise arranges a wake-up for when it
     /// does.
     fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if !self.is_closed {
-            self.is_closed = Pin::new(&mut self.closed).poll(cx).is_ready();
-        }
-        if self.is_closed {
+        if self.closed.is_terminated() || Pin::new(&mut self.closed).poll(cx).is_ready() {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
                 "the collector ended this connection",

@@ -3,7 +3,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use tokio::sync::mpsc;
@@ -49,10 +48,6 @@ impl Admission for FleetAdmission {
             owner: peer.owner,
             not_after: peer.not_after,
         })
-    }
-
-    fn max_lifetime(&self) -> Option<Duration> {
-        self.0.max_lifetime()
     }
 }
 

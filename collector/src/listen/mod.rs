@@ -18,7 +18,7 @@ use std::time::Duration;
 use proto::tls::{ALPN, TlsError, provider};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ServerConfig, version};
+use rustls::{ConfigBuilder, ServerConfig, WantsVerifier, version};
 use tonic::transport::Server;
 
 use crate::access::identity::Identities;
@@ -45,21 +45,21 @@ pub fn with_certificates(
     own: Arc<SingleCertAndKey>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let verifier = ClientVerifier::new(Arc::clone(identities))?;
-    let builder = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&version::TLS13])
-        .map_err(TlsError::Credentials)?;
+    let builder = tls13_builder().map_err(TlsError::Credentials)?;
     let config = builder.with_client_cert_verifier(Arc::new(verifier));
     Ok(without_resumption(config.with_cert_resolver(own)))
 }
 
 /// Builds the TLS configuration for enrolment, where clients have no certificate yet.
 pub fn for_unauthenticated(own: Arc<SingleCertAndKey>) -> Result<Arc<ServerConfig>, TlsError> {
-    let builder = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&version::TLS13])
-        .map_err(TlsError::Credentials)?;
+    let builder = tls13_builder().map_err(TlsError::Credentials)?;
     Ok(without_resumption(
         builder.with_no_client_auth().with_cert_resolver(own),
     ))
+}
+
+pub(crate) fn tls13_builder() -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, rustls::Error> {
+    ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&version::TLS13])
 }
 
 /// Sets the protocol, and turns off session resumption.

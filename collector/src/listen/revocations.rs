@@ -99,11 +99,8 @@ impl IdentityWatch {
             self.prepare_for_damage(seen);
 
             let is_open = self.identities.is_enrolment_open(wall)?;
-            self.is_open.send_if_modified(|before| {
-                let is_other = *before != is_open;
-                *before = is_open;
-                is_other
-            });
+            self.is_open
+                .send_if_modified(|before| std::mem::replace(before, is_open) != is_open);
         }
         Ok(())
     }

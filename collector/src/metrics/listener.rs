@@ -49,51 +49,41 @@ impl HttpListener {
         tracing::info!("health and metrics are on http://{}", self.address);
         let refusals = Arc::clone(&sources.refusals);
         let (handler, measuring) = MetricsHandler::new(sources);
+        let router = routes(handler);
+        let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
+        let serve =
+            |tcp, address| serve_one_request(router.clone(), Arc::clone(&refusals), tcp, address);
         tokio::select! {
-            () = self.accept(routes(handler), refusals) => {}
+            () = serve_plain(&self.listener, &connections, &refusals, serve) => {}
             () = measuring => {}
         }
     }
-
-    async fn accept(self, router: Router, refusals: Arc<Refusals>) {
-        let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
-        let handler = ConnectionHandler {
-            router,
-            refusals: Arc::clone(&refusals),
-        };
-        let serve = |tcp, address| handler.clone().serve_one_request(tcp, address);
-        serve_plain(&self.listener, &connections, &refusals, serve).await;
-    }
 }
 
-/// The state that all connections share.
-#[derive(Clone)]
-struct ConnectionHandler {
+async fn serve_one_request(
     router: Router,
     refusals: Arc<Refusals>,
-}
+    tcp: TcpStream,
+    address: SocketAddr,
+) {
+    let refuse = |reason, more: &str| refusals.refuse(reason, address, more);
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_buf_size(MAX_HEAD_BYTES)
+        .max_headers(MAX_HEADERS)
+        .keep_alive(false);
 
-impl ConnectionHandler {
-    async fn serve_one_request(self, tcp: TcpStream, address: SocketAddr) {
-        let refuse = |reason, more: &str| self.refusals.refuse(reason, address, more);
-        let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new())
-            .header_read_timeout(HEAD_TIMEOUT)
-            .max_buf_size(MAX_HEAD_BYTES)
-            .max_headers(MAX_HEADERS)
-            .keep_alive(false);
-
-        let service = TowerToHyperService::new(self.router);
-        tokio::select! {
-            ended = http.serve_connection(TokioIo::new(tcp), service) => match ended {
-                Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
-                Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
-                Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
-                // A client that hung up will retry.
-                Ok(()) | Err(_) => {}
-            },
-            () = sleep(CONNECTION_TIMEOUT) => refuse(RefusalReason::Unfinished, ""),
-        }
+    let service = TowerToHyperService::new(router);
+    tokio::select! {
+        ended = http.serve_connection(TokioIo::new(tcp), service) => match ended {
+            Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
+            Err(error) if error.is_parse_too_large() => refuse(RefusalReason::TooLarge, "its head"),
+            Err(error) if error.is_parse() => refuse(RefusalReason::BadRequest, "the request is not HTTP/1.1"),
+            // A client that hung up will retry.
+            Ok(()) | Err(_) => {}
+        },
+        () = sleep(CONNECTION_TIMEOUT) => refuse(RefusalReason::Unfinished, ""),
     }
 }
 

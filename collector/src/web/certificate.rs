@@ -22,6 +22,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{ServerConfig, version};
 use tokio::time::sleep;
 
+use crate::listen::tls13_builder;
+
 /// The file in the state directory with the self-signed certificate and its key.
 const SELF_SIGNED_FILE: &str = "page.pem";
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
@@ -183,9 +185,7 @@ impl PageCertificate {
             current: RwLock::new(Arc::new(current)),
         });
 
-        let builder = ServerConfig::builder_with_provider(provider())
-            .with_protocol_versions(&[&version::TLS13])
-            .map_err(PageCertificateError::Tls)?;
+        let builder = tls13_builder().map_err(PageCertificateError::Tls)?;
         let resolver = Arc::clone(&shown);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
         config.alpn_protocols = vec![b"http/1.1".to_vec()];

@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::future::ready;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use axum::http::Request;
 use axum::http::header::HOST;
@@ -33,10 +32,6 @@ impl Admission for BrowserAdmission {
         address: SocketAddr,
     ) -> Result<AdmittedClient<UnauthenticatedClient>, Refusal> {
         EnrolmentAdmission { longest: None }.admit(certificates, address)
-    }
-
-    fn max_lifetime(&self) -> Option<Duration> {
-        None
     }
 
     /// Answers a plain HTTP request with a redirect to HTTPS, and passes any other connection on.

@@ -148,11 +148,8 @@ impl LedgerStore {
     }
 
     pub(crate) fn set_can_write(&self, can_write: bool) {
-        self.can_write.send_if_modified(|before| {
-            let has_changed = *before != can_write;
-            *before = can_write;
-            has_changed
-        });
+        self.can_write
+            .send_if_modified(|before| std::mem::replace(before, can_write) != can_write);
     }
 }
 
