@@ -95,11 +95,8 @@ pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
     // Open the backup as the calling user, then write as the collector's user.
     let backup = restore::open(&args.file, args.identity.as_deref())?;
     let config = args.config_file.read_as_owner()?;
-    restore::restore(
-        backup.for_member(args.member.clone()),
-        &config.state_dir,
-        Timestamp::now(),
-    )?;
+    let member = args.member.as_deref();
+    restore::restore(backup, &config.state_dir, member, Timestamp::now())?;
     if Identities::has_store(&config.state_dir) {
         return print(
             "This machine is a member now. Start it with `systemctl start quorate-collector`.",

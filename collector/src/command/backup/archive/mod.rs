@@ -15,6 +15,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use jiff::Timestamp;
 use nix::unistd::geteuid;
 use rusqlite::backup::{Backup, StepResult};
@@ -38,29 +39,6 @@ const STICKY: u32 = 0o1000;
 /// The directory for temporary database copies if another user controls the backup's directory.
 const FALLBACK_TEMP_DIR: &str = "/var/tmp";
 
-#[derive(Debug, thiserror::Error)]
-pub enum BackupError {
-    #[error("{} already exists: choose another file name", path.display())]
-    There { path: PathBuf },
-    #[error("{} is not a collector's state directory: {CA_DIR} is missing", path.display())]
-    NoCollector { path: PathBuf },
-    #[error("cannot read {}", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("cannot write {}", path.display())]
-    Write { path: PathBuf, source: io::Error },
-    #[error("cannot copy {}", path.display())]
-    Copy {
-        path: PathBuf,
-        source: rusqlite::Error,
-    },
-    #[error("{} is locked for longer than {} s by another program", path.display(), LOCK_TIMEOUT.as_secs())]
-    Locked { path: PathBuf },
-    #[error("cannot back up {}: it is damaged ({what})", path.display())]
-    Damaged { path: PathBuf, what: String },
-    #[error("no backup was written")]
-    NoLedger(#[source] LedgerError),
-}
-
 /// The progress of copying a database.
 #[derive(Debug, Clone, Copy)]
 pub struct BackupProgress<'a> {
@@ -77,13 +55,10 @@ pub fn write(
     recipient: Option<&str>,
     now: Timestamp,
     mut progress: impl FnMut(BackupProgress<'_>),
-) -> Result<u64, BackupError> {
+) -> Result<u64> {
     check_paths(state_dir, to)?;
 
-    let failed = |source| BackupError::Write {
-        path: to.to_owned(),
-        source,
-    };
+    let failed = |error: io::Error| failed_to("write", to, error);
     let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
     let target_dir = parent.unwrap_or(Path::new("."));
     // The temporary archive and the temporary directory are private to their owner, and are deleted
@@ -118,9 +93,14 @@ pub fn write(
     copy_database(&state_dir.join(file), &copy, |percent| {
         progress(BackupProgress { file, percent })
     })?;
-    append_file(&mut tar, &copy, file, now).map_err(failed)?;
+    let database = File::open(&copy).map_err(failed)?;
+    let mut header = tar_header(database.metadata().map_err(failed)?.len(), now);
+    tar.append_data(&mut header, file, database)
+        .map_err(failed)?;
     for (name, bytes) in read_ca_files(state_dir)? {
-        append_bytes(&mut tar, &bytes, &name, now).map_err(failed)?;
+        let mut header = tar_header(bytes.len() as u64, now);
+        tar.append_data(&mut header, name, &*bytes)
+            .map_err(failed)?;
     }
     tar.finish().map_err(failed)?;
     drop(tar);
@@ -134,9 +114,7 @@ pub fn write(
     archive
         .persist_noclobber(to)
         .map_err(|error| match error.error.kind() {
-            io::ErrorKind::AlreadyExists => BackupError::There {
-                path: to.to_owned(),
-            },
+            io::ErrorKind::AlreadyExists => already_exists(to),
             _ => failed(error.error),
         })?;
     File::open(target_dir)
@@ -146,22 +124,33 @@ pub fn write(
 }
 
 /// Checks that `to` is a new file, and that `state_dir` has everything that a backup needs.
-fn check_paths(state_dir: &Path, to: &Path) -> Result<(), BackupError> {
+fn check_paths(state_dir: &Path, to: &Path) -> Result<()> {
     if to.symlink_metadata().is_ok() {
-        return Err(BackupError::There {
-            path: to.to_owned(),
-        });
+        return Err(already_exists(to));
     }
-    if !state_dir.join(CA_DIR).exists() {
-        return Err(BackupError::NoCollector {
-            path: state_dir.to_owned(),
-        });
-    }
+    ensure!(
+        state_dir.join(CA_DIR).exists(),
+        "{} is not a collector's state directory: {CA_DIR} is missing",
+        state_dir.display()
+    );
     // A backup without the ledger would take the place of a good one. A member's is in PostgreSQL.
     if !Identities::has_store(state_dir) {
-        sqlite_schema::existing(&state_dir.join(DATABASE)).map_err(BackupError::NoLedger)?;
+        sqlite_schema::existing(&state_dir.join(DATABASE)).context("no backup was written")?;
     }
     Ok(())
+}
+
+fn already_exists(path: &Path) -> anyhow::Error {
+    anyhow!(
+        "{} already exists: choose another file name",
+        path.display()
+    )
+}
+
+fn failed_to(verb: &str, path: &Path, error: impl Into<anyhow::Error>) -> anyhow::Error {
+    error
+        .into()
+        .context(format!("cannot {verb} {}", path.display()))
 }
 
 /// Returns whether only root and the current user can replace a directory inside `dir`.
@@ -185,12 +174,9 @@ fn has_safe_permissions(dir: &Path) -> bool {
 }
 
 /// Reads the CA files, keyed by their names in the archive.
-fn read_ca_files(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
+fn read_ca_files(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let dir = state_dir.join(CA_DIR);
-    let failed = |source| BackupError::Read {
-        path: dir.clone(),
-        source,
-    };
+    let failed = |error: io::Error| failed_to("read", &dir, error);
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(&dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
@@ -203,27 +189,6 @@ fn read_ca_files(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupEr
     Ok(files)
 }
 
-fn append_file(
-    tar: &mut tar::Builder<&mut File>,
-    from: &Path,
-    name: &str,
-    now: Timestamp,
-) -> io::Result<()> {
-    let file = File::open(from)?;
-    let mut header = tar_header(file.metadata()?.len(), now);
-    tar.append_data(&mut header, name, file)
-}
-
-fn append_bytes(
-    tar: &mut tar::Builder<&mut File>,
-    bytes: &[u8],
-    name: &str,
-    now: Timestamp,
-) -> io::Result<()> {
-    let size = u64::try_from(bytes.len()).map_err(io::Error::other)?;
-    tar.append_data(&mut tar_header(size, now), name, bytes)
-}
-
 fn tar_header(size: u64, now: Timestamp) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_size(size);
@@ -234,11 +199,8 @@ fn tar_header(size: u64, now: Timestamp) -> tar::Header {
 
 /// Copies a consistent snapshot of an SQLite database in one read transaction, without waiting for
 /// writers.
-fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<(), BackupError> {
-    let failed = |source| BackupError::Copy {
-        path: from.to_owned(),
-        source,
-    };
+fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<()> {
+    let failed = |error: rusqlite::Error| failed_to("copy", from, error);
     let source =
         Connection::open_with_flags(from, OpenFlags::SQLITE_OPEN_READ_ONLY).map_err(failed)?;
     source.busy_timeout(LOCK_TIMEOUT).map_err(failed)?;
@@ -259,11 +221,11 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
             StepResult::Done => break,
             StepResult::More => {}
             _ if Instant::now() < deadline => std::thread::sleep(BETWEEN_ATTEMPTS),
-            _ => {
-                return Err(BackupError::Locked {
-                    path: from.to_owned(),
-                });
-            }
+            _ => bail!(
+                "{} is locked for longer than {} s by another program",
+                from.display(),
+                LOCK_TIMEOUT.as_secs()
+            ),
         }
         let pages = backup.progress();
         let done = u64::try_from(pages.pagecount - pages.remaining).unwrap_or_default();
@@ -277,14 +239,12 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
     let health: String = copy
         .query_row("PRAGMA quick_check(1)", [], |row| row.get(0))
         .map_err(failed)?;
-    if health == "ok" {
-        Ok(())
-    } else {
-        Err(BackupError::Damaged {
-            path: from.to_owned(),
-            what: health,
-        })
-    }
+    ensure!(
+        health == "ok",
+        "cannot back up {}: it is damaged ({health})",
+        from.display()
+    );
+    Ok(())
 }
 
 #[cfg(test)]

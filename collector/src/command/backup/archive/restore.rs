@@ -9,10 +9,11 @@ use std::io::{self, Read as _, Seek as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
+use anyhow::{Context as _, Result, bail, ensure};
 use jiff::Timestamp;
 
 use super::age::{self, Age};
-use super::{DIR_MODE, FILE_MODE};
+use super::{DIR_MODE, FILE_MODE, failed_to};
 use crate::access::identity::{CA_DIR, CACHE, Identities, IdentityError};
 use crate::store::ledger::LedgerError;
 use crate::store::ledger::database::skip_problem_numbers;
@@ -21,24 +22,6 @@ use crate::store::sql::DATABASE;
 /// How many problem numbers a restore skips, to avoid reusing those assigned after the backup.
 pub const SKIPPED_PROBLEM_NUMBERS: u64 = 1_000;
 
-#[derive(Debug, thiserror::Error)]
-pub enum RestoreError {
-    #[error(
-        "{} already contains {what}: move its contents away, or set another state_dir in the configuration", path.display()
-    )]
-    There { path: PathBuf, what: &'static str },
-    #[error("cannot read {}", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("{} is not a collector backup ({what})", path.display())]
-    NoBackup { path: PathBuf, what: String },
-    #[error("cannot write {}", path.display())]
-    Write { path: PathBuf, source: io::Error },
-    #[error("cannot use the ledger in the backup")]
-    Ledger(#[source] LedgerError),
-    #[error("cannot use the CA or the identities in the backup")]
-    Identity(#[source] IdentityError),
-}
-
 /// An opened backup file, not yet validated.
 #[derive(Debug)]
 pub struct Archive {
@@ -46,33 +29,17 @@ pub struct Archive {
     file: File,
     /// The decrypting process, if the backup is encrypted.
     age: Option<Age>,
-    member: Option<String>,
-}
-
-impl Archive {
-    /// Sets which member this machine becomes. With `None`, it replaces
-    /// the machine that made the backup.
-    #[must_use]
-    pub fn for_member(self, member: Option<String>) -> Self {
-        Self { member, ..self }
-    }
 }
 
 /// Opens a backup. `identity` is the key file for an encrypted one.
 ///
 /// This is separate from [`restore`], because the file may be readable by root but not by the owner
 /// of the state directory.
-pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreError> {
+pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive> {
+    let opened = open_decrypted(path, identity);
+    let (age, file) = opened.map_err(|error| failed_to("read", path, error))?;
     let path = path.to_owned();
-    match open_decrypted(&path, identity) {
-        Ok((age, file)) => Ok(Archive {
-            path,
-            file,
-            age,
-            member: None,
-        }),
-        Err(source) => Err(RestoreError::Read { path, source }),
-    }
+    Ok(Archive { path, file, age })
 }
 
 /// Returns the file, or `age` and its output if the file is encrypted.
@@ -95,24 +62,26 @@ fn open_decrypted(path: &Path, identity: Option<&Path>) -> io::Result<(Option<Ag
     Ok((Some(age), pipe))
 }
 
-/// Restores a backup into `state_dir`.
+/// Restores a backup into `state_dir`. This machine becomes the `member`, or else replaces the one that
+/// made the backup.
 ///
 /// Call this as the directory's owner. Another process of that user can change the directory at any
 /// time, and must not be able to redirect root's writes.
-pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), RestoreError> {
+pub fn restore(
+    from: Archive,
+    state_dir: &Path,
+    member: Option<&str>,
+    now: Timestamp,
+) -> Result<()> {
     for what in [DATABASE, CACHE, CA_DIR] {
-        if state_dir.join(what).symlink_metadata().is_ok() {
-            return Err(RestoreError::There {
-                path: state_dir.to_owned(),
-                what,
-            });
-        }
+        ensure!(
+            state_dir.join(what).symlink_metadata().is_err(),
+            "{} already contains {what}: move its contents away, or set another state_dir in the configuration",
+            state_dir.display()
+        );
     }
 
-    let failed = |source| RestoreError::Write {
-        path: state_dir.to_owned(),
-        source,
-    };
+    let failed = |error: io::Error| failed_to("write", state_dir, error);
     create_private_dir(state_dir).map_err(failed)?;
     let work = tempfile::Builder::new()
         .prefix(".quorate-restore-")
@@ -121,11 +90,13 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
 
     let unpacked = unpack(from.file, work.path());
     let whole = unpacked.and_then(|()| from.age.map_or(Ok(()), Age::wait));
-    whole.map_err(|error| RestoreError::NoBackup {
-        path: from.path,
-        what: error.to_string(),
-    })?;
-    prepare_restored_state(work.path(), from.member.as_deref(), now)?;
+    if let Err(error) = whole {
+        bail!(
+            "{} is not a collector backup ({error})",
+            from.path.display()
+        );
+    }
+    prepare_restored_state(work.path(), member, now)?;
 
     // Move the CA into place last, because its presence marks the directory as initialised.
     for what in [DATABASE, CACHE, CA_DIR] {
@@ -140,26 +111,22 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
 }
 
 /// Checks and upgrades the unpacked backup, and skips the numbers that were given out since it was made.
-fn prepare_restored_state(
-    dir: &Path,
-    member: Option<&str>,
-    now: Timestamp,
-) -> Result<(), RestoreError> {
-    let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
+fn prepare_restored_state(dir: &Path, member: Option<&str>, now: Timestamp) -> Result<()> {
+    const UNUSABLE: &str = "cannot use the CA or the identities in the backup";
+    let identities = Identities::open(dir).context(UNUSABLE)?;
     // A member's database has not been set back, so it need not skip any numbers.
     if let Some(name) = member {
-        return identities
-            .become_member(name)
-            .map_err(RestoreError::Identity);
+        return identities.become_member(name).context(UNUSABLE);
     }
     if identities.membership().is_some() {
         return Ok(());
     }
     identities
         .raise_epoch_after_restore(now)
-        .map_err(RestoreError::Identity)?;
+        .context(UNUSABLE)?;
     drop(identities);
-    skip_problem_numbers(&dir.join(DATABASE), SKIPPED_PROBLEM_NUMBERS).map_err(RestoreError::Ledger)
+    skip_problem_numbers(&dir.join(DATABASE), SKIPPED_PROBLEM_NUMBERS)
+        .context("cannot use the ledger in the backup")
 }
 
 /// Unpacks the archive, and rejects entries that do not belong in a backup.

@@ -7,7 +7,7 @@ use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use prost::Message as _;
 
-use super::restore::{RestoreError, SKIPPED_PROBLEM_NUMBERS, open, restore};
+use super::restore::{SKIPPED_PROBLEM_NUMBERS, open, restore};
 use super::*;
 use crate::access::identity::Identities;
 use crate::store::ledger::database::SqlLedger;
@@ -128,8 +128,13 @@ async fn backup_during_writes_restores_consistently() {
     assert_eq!(kept, (1..=snapshot.revision.0).collect::<Vec<_>>());
 }
 
-fn put_back(from: &Path, state_dir: &Path, now: Timestamp) -> Result<(), RestoreError> {
-    restore(open(from, None)?, state_dir, now)
+fn put_back(from: &Path, state_dir: &Path, now: Timestamp) -> Result<()> {
+    restore(open(from, None)?, state_dir, None, now)
+}
+
+#[track_caller]
+fn check_error(error: &anyhow::Error, expected: &str) {
+    assert!(error.to_string().contains(expected), "{error}");
 }
 
 #[test]
@@ -137,16 +142,16 @@ fn backup_and_restore_do_not_overwrite_existing_data() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
-    assert!(matches!(error, BackupError::NoCollector { .. }), "{error}");
+    check_error(&error, "is not a collector's state directory");
     made(&state);
     fs::write(&file, "mine").unwrap();
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
-    assert!(matches!(error, BackupError::There { .. }), "{error}");
+    check_error(&error, "already exists");
     assert_eq!(fs::read(&file).unwrap(), b"mine");
     fs::remove_file(&file).unwrap();
     write(&state, &file, None, now(), |_| {}).unwrap();
     let error = put_back(&file, &state, now()).unwrap_err();
-    assert!(matches!(error, RestoreError::There { .. }), "{error}");
+    check_error(&error, "already contains");
     let again = dir.path().join("again");
     put_back(&file, &again, now()).unwrap();
     Identities::open(&again).unwrap();
@@ -158,11 +163,9 @@ fn invalid_backup_is_rejected_without_leftovers() {
     let (file, into) = (dir.path().join("file"), dir.path().join("state"));
     let check = |what: &str| {
         let error = put_back(&file, &into, now()).unwrap_err();
+        let text = error.to_string();
         assert!(
-            matches!(
-                error,
-                RestoreError::NoBackup { .. } | RestoreError::Identity(_)
-            ),
+            text.contains("is not a collector backup") || text.contains("cannot use the CA"),
             "{what}: {error}"
         );
         assert_eq!(fs::read_dir(&into).unwrap().count(), 0, "{what}");
@@ -245,13 +248,10 @@ fn encrypted_backup_needs_its_key() {
     let id = made(&state).id().to_owned();
     write(&state, &file, Some(&recipient), now(), |_| {}).unwrap();
     let error = open(&file, None).unwrap_err();
-    assert!(error_chain(&error).contains("--identity FILE"));
-    let wrong = restore(open(&file, Some(&other)).unwrap(), &again, now());
-    assert!(
-        matches!(wrong, Err(RestoreError::NoBackup { .. })),
-        "{wrong:?}"
-    );
-    restore(open(&file, Some(&own)).unwrap(), &again, now()).unwrap();
+    assert!(error_chain(error.as_ref()).contains("--identity FILE"));
+    let wrong = restore(open(&file, Some(&other)).unwrap(), &again, None, now());
+    check_error(&wrong.unwrap_err(), "is not a collector backup");
+    restore(open(&file, Some(&own)).unwrap(), &again, None, now()).unwrap();
     assert_eq!(Identities::open(&again).unwrap().id(), id);
 }
 
@@ -263,10 +263,10 @@ fn lost_ledger_fails_the_backup() {
 
     fs::write(state.join(DATABASE), "").unwrap();
     let emptied = write(&state, &file, None, now(), |_| {});
-    assert!(matches!(emptied, Err(BackupError::NoLedger(_))));
+    check_error(&emptied.unwrap_err(), "no backup was written");
 
     fs::remove_file(state.join(DATABASE)).unwrap();
     let missing = write(&state, &file, None, now(), |_| {});
-    assert!(matches!(missing, Err(BackupError::NoLedger(_))));
+    check_error(&missing.unwrap_err(), "no backup was written");
     assert!(!file.exists());
 }
