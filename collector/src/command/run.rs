@@ -235,7 +235,7 @@ fn serve_page(
 ) -> (Routes, impl Future<Output = ()> + use<>) {
     let (services, serving) = match page {
         Some(web) => {
-            let services = services.add_service(web.login_service(collector).service());
+            let services = services.add_service(web.login_service(collector));
             let serving = web.serve(collector, services.clone(), checks);
             (services, Some(serving))
         }

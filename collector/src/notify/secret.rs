@@ -66,35 +66,22 @@ pub(crate) enum SecretError {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error(
-        "`{key}` of receiver {receiver:?} refers to the variable {name}, which is not set in the collector's environment"
-    )]
-    NotSet {
-        receiver: String,
-        key: &'static str,
-        name: String,
-    },
-    #[error(
-        "`{key}` of receiver {receiver:?} is the systemd credential {name}, and the collector was given none: add \
-         LoadCredential={name}:/path to its unit"
-    )]
-    NoCredentials {
-        receiver: String,
-        key: &'static str,
-        name: String,
-    },
-    #[error(
-        "`{key}` of receiver {receiver:?} is empty, or longer than 4096 bytes, or more than one line"
-    )]
-    Unusable { receiver: String, key: &'static str },
     #[error("`{key}` of receiver {receiver:?} {why}")]
     Wrong {
         receiver: String,
         key: &'static str,
-        why: &'static str,
+        why: String,
     },
     #[error("`template` of receiver {receiver:?}: {why}")]
     Template { receiver: String, why: String },
+}
+
+impl SecretError {
+    /// `why` is the rest of a sentence that begins with the key.
+    pub(super) fn wrong(receiver: &str, key: &'static str, why: impl Into<String>) -> Self {
+        let (receiver, why) = (receiver.to_owned(), why.into());
+        Self::Wrong { receiver, key, why }
+    }
 }
 
 impl Secret {
@@ -108,10 +95,10 @@ impl Secret {
         receiver: &str,
         key: &'static str,
     ) -> Result<SecretText, SecretError> {
-        let receiver = receiver.to_owned();
+        let wrong = |why: &str| SecretError::wrong(receiver, key, why);
         let read = |path: PathBuf| {
             std::fs::read_to_string(&path).map_err(|source| SecretError::Read {
-                receiver: receiver.clone(),
+                receiver: receiver.to_owned(),
                 key,
                 path,
                 source,
@@ -122,17 +109,18 @@ impl Secret {
             Self::Unset => String::new(),
             Self::Written(text) => text.clone(),
             Self::File(path) => read(path.clone())?,
-            Self::Environment(name) => std::env::var(name).map_err(|_| SecretError::NotSet {
-                receiver: receiver.clone(),
-                key,
-                name: name.clone(),
+            Self::Environment(name) => std::env::var(name).map_err(|_| {
+                wrong(&format!(
+                    "refers to the variable {name}, which is not set in the collector's environment"
+                ))
             })?,
             Self::Credential(name) => {
                 let folder = std::env::var_os("CREDENTIALS_DIRECTORY");
-                let folder = folder.ok_or_else(|| SecretError::NoCredentials {
-                    receiver: receiver.clone(),
-                    key,
-                    name: name.clone(),
+                let folder = folder.ok_or_else(|| {
+                    wrong(&format!(
+                        "is the systemd credential {name}, and the collector was given none: add \
+                         LoadCredential={name}:/path to its unit"
+                    ))
                 })?;
                 read(PathBuf::from(folder).join(name))?
             }
@@ -140,7 +128,8 @@ impl Secret {
 
         let text = text.trim();
         if text.is_empty() || text.len() > MAX_BYTES || text.chars().any(char::is_control) {
-            return Err(SecretError::Unusable { receiver, key });
+            let why = "is empty, or longer than 4096 bytes, or more than one line";
+            return Err(wrong(why));
         }
         Ok(SecretText::new(text))
     }

@@ -14,6 +14,8 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
+
 use super::{ChatAnswer, ChatRequest, HttpRequest};
 use crate::cluster::registry::keepers::Keepers;
 
@@ -41,14 +43,8 @@ pub(crate) struct Transport {
     keepers: Option<Arc<Keepers>>,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TransportError {
-    #[error("cannot set up the HTTP client")]
-    Client(#[source] reqwest::Error),
-}
-
 impl Transport {
-    pub(crate) fn new() -> Result<Self, TransportError> {
+    pub(crate) fn new() -> anyhow::Result<Self> {
         // reqwest and lettre use the process-wide provider. If one is already installed, it is the
         // same: the program has only one.
         let _ = std::sync::Arc::unwrap_or_clone(proto::tls::provider()).install_default();
@@ -61,7 +57,7 @@ impl Transport {
         }
         let http = trusting
             .or_else(|_| http_client_builder().tls_certs_only([]).build())
-            .map_err(TransportError::Client)?;
+            .context("cannot set up the HTTP client")?;
         Ok(Self {
             http,
             has_no_ca_certificates,

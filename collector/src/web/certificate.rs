@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use anyhow::{Context as _, Result};
 use facts::text::error_chain;
 use proto::tls::provider;
 use proto::token::fingerprint;
@@ -27,30 +28,6 @@ use crate::listen::tls13_builder;
 /// The file in the state directory with the self-signed certificate and its key.
 const SELF_SIGNED_FILE: &str = "page.pem";
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum PageCertificateError {
-    #[error("cannot read {}", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("cannot write {}", path.display())]
-    Write { path: PathBuf, source: io::Error },
-    #[error("{} holds no {what} in PEM", path.display())]
-    Pem {
-        path: PathBuf,
-        what: &'static str,
-        source: pem::Error,
-    },
-    #[error("{} and {} do not match", certificate.display(), key.display())]
-    Unfit {
-        certificate: PathBuf,
-        key: PathBuf,
-        source: rustls::Error,
-    },
-    #[error("cannot create the page's own certificate")]
-    Make(#[source] rcgen::Error),
-    #[error("cannot set up the page's TLS")]
-    Tls(#[source] rustls::Error),
-}
 
 /// The paths of the certificate and its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,13 +51,13 @@ impl CertificateFiles {
     }
 
     /// Uses the self-signed certificate. If it does not exist yet, creates it for `names`.
-    pub(crate) fn self_signed(
-        state_dir: &Path,
-        names: Vec<String>,
-    ) -> Result<Self, PageCertificateError> {
+    pub(crate) fn self_signed(state_dir: &Path, names: Vec<String>) -> Result<Self> {
         let path = state_dir.join(SELF_SIGNED_FILE);
         if !path.exists() {
-            write_self_signed(&path, names)?;
+            let text = generate_self_signed_pem(names)
+                .context("cannot create the page's own certificate")?;
+            create_private_file(&path, &text)
+                .with_context(|| format!("cannot write {}", path.display()))?;
         }
         Ok(Self {
             certificate: path.clone(),
@@ -91,7 +68,7 @@ impl CertificateFiles {
 
     /// Returns the fingerprint of the self-signed certificate, formatted as browsers show it.
     /// Returns `None` for the operator's certificate.
-    pub(crate) fn fingerprint(&self) -> Result<Option<String>, PageCertificateError> {
+    pub(crate) fn fingerprint(&self) -> Result<Option<String>> {
         if !self.is_self_signed {
             return Ok(None);
         }
@@ -103,30 +80,22 @@ impl CertificateFiles {
         Ok(Some(digits.join(":")))
     }
 
-    fn read(&self) -> Result<FileTexts, PageCertificateError> {
+    fn read(&self) -> Result<FileTexts> {
         let read = |path: &PathBuf| {
-            let path = path.clone();
-            fs::read(&path).map_err(|source| PageCertificateError::Read { path, source })
+            fs::read(path).with_context(|| format!("cannot read {}", path.display()))
         };
         Ok([read(&self.certificate)?, read(&self.key)?])
     }
 
-    fn parse(&self, [certificate, key]: &FileTexts) -> Result<CertifiedKey, PageCertificateError> {
-        let bad = |path: &PathBuf, what| {
-            let path = path.clone();
-            move |source| PageCertificateError::Pem { path, what, source }
-        };
-        let chain: Vec<_> = CertificateDer::pem_slice_iter(certificate)
-            .collect::<Result<_, _>>()
-            .map_err(bad(&self.certificate, "certificate"))?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(bad(&self.key, "key"))?;
-        CertifiedKey::from_der(chain, key, &provider()).map_err(|source| {
-            PageCertificateError::Unfit {
-                certificate: self.certificate.clone(),
-                key: self.key.clone(),
-                source,
-            }
-        })
+    fn parse(&self, [certificate, key]: &FileTexts) -> Result<CertifiedKey> {
+        let (certificate_path, key_path) = (self.certificate.display(), self.key.display());
+        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate).collect();
+        let chain =
+            chain.with_context(|| format!("{certificate_path} holds no certificate in PEM"))?;
+        let key = PrivateKeyDer::from_pem_slice(key)
+            .with_context(|| format!("{key_path} holds no key in PEM"))?;
+        CertifiedKey::from_der(chain, key, &provider())
+            .with_context(|| format!("{certificate_path} and {key_path} do not match"))
     }
 }
 
@@ -139,14 +108,6 @@ fn generate_self_signed_pem(names: Vec<String>) -> Result<String, rcgen::Error> 
         .push(DnType::CommonName, "Quorate");
     let key = KeyPair::generate()?;
     Ok(params.self_signed(&key)?.pem() + &key.serialize_pem())
-}
-
-fn write_self_signed(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
-    let text = generate_self_signed_pem(names).map_err(PageCertificateError::Make)?;
-    create_private_file(path, &text).map_err(|source| PageCertificateError::Write {
-        path: path.to_owned(),
-        source,
-    })
 }
 
 /// Never overwrites an existing file: its fingerprint may have been shown already.
@@ -177,7 +138,7 @@ impl PageCertificate {
     /// Returns the TLS configuration, and a future that must be polled to reload changed files.
     pub(crate) fn open(
         files: CertificateFiles,
-    ) -> Result<(Arc<ServerConfig>, impl Future<Output = ()>), PageCertificateError> {
+    ) -> Result<(Arc<ServerConfig>, impl Future<Output = ()>)> {
         let texts = files.read()?;
         let current = files.parse(&texts)?;
         let shown = Arc::new(Self {
@@ -185,7 +146,7 @@ impl PageCertificate {
             current: RwLock::new(Arc::new(current)),
         });
 
-        let builder = tls13_builder().map_err(PageCertificateError::Tls)?;
+        let builder = tls13_builder().context("cannot set up the page's TLS")?;
         let resolver = Arc::clone(&shown);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -213,7 +174,7 @@ impl PageCertificate {
                 Err(error) => {
                     tracing::error!(
                         "the page keeps its old certificate: {}",
-                        error_chain(&error)
+                        error_chain(error.as_ref())
                     );
                 }
             }

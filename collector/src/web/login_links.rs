@@ -4,26 +4,18 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
-use proto::v1::page_server::{Page, PageServer};
+use proto::v1::page_server::Page;
 use tonic::{Request, Response, Status};
 
-use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
+use crate::access::identity::Identities;
 use crate::access::identity::access_token::{AccessTokenKind, LINK_LIFETIME};
-use crate::access::identity::{Identities, IdentityError};
 use crate::access::permission::role::authorized_caller;
 use crate::api::query::run_blocking;
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum LinkError {
-    #[error(transparent)]
-    Certificate(#[from] PageCertificateError),
-    #[error("cannot create a login")]
-    Token(#[from] IdentityError),
-}
 
 impl PageSettings {
     /// Creates a login link for the person whose certificate has this serial.
@@ -33,14 +25,16 @@ impl PageSettings {
         identities: &Identities,
         serial: &str,
         now: Timestamp,
-    ) -> Result<v1::LoginLink, LinkError> {
+    ) -> anyhow::Result<v1::LoginLink> {
         let files = self.certificate_files(state_dir)?;
         let fingerprint = match files {
             Some(files) => files.fingerprint()?,
             None => None,
         };
 
-        let secret = identities.make_access_token(AccessTokenKind::Link, serial, now)?;
+        let secret = identities
+            .make_access_token(AccessTokenKind::Link, serial, now)
+            .context("cannot create a login")?;
         Ok(v1::LoginLink {
             url: format!("{}/login/{secret}", self.address()),
             valid_s: u32::try_from(LINK_LIFETIME.as_secs()).unwrap_or(u32::MAX),
@@ -56,12 +50,6 @@ pub(crate) struct LoginService {
     pub(super) page: PageSettings,
     pub(super) identities: Arc<Identities>,
     pub(super) state_dir: PathBuf,
-}
-
-impl LoginService {
-    pub(crate) fn service(self) -> PageServer<Self> {
-        PageServer::new(self)
-    }
 }
 
 #[tonic::async_trait]
@@ -81,14 +69,13 @@ impl Page for LoginService {
             let link = link.map_err(|error| {
                 tracing::error!(
                     "cannot create a login link for {name}: {}",
-                    error_chain(&error)
+                    error_chain(error.as_ref())
                 );
                 Status::unavailable("the collector cannot make a login link now; its log says why")
             })?;
             tracing::info!("{name} got a login link for the page");
             Ok(link)
         });
-        let link = link.await?;
-        Ok(Response::new(link))
+        link.await.map(Response::new)
     }
 }

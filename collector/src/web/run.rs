@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use proto::v1::page_server::PageServer;
 use rustls::ServerConfig;
 use tonic::service::Routes;
 
@@ -70,12 +71,12 @@ impl Web {
         })
     }
 
-    pub(crate) fn login_service(&self, collector: &Collector) -> LoginService {
-        LoginService {
+    pub(crate) fn login_service(&self, collector: &Collector) -> PageServer<LoginService> {
+        PageServer::new(LoginService {
             page: self.settings.clone(),
             identities: collector.identities(),
             state_dir: self.state_dir.clone(),
-        }
+        })
     }
 
     /// Serves requests until the future is dropped.

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use super::certificate::{CertificateFiles, PageCertificateError};
+use super::certificate::CertificateFiles;
 use super::oidc::OidcSettings;
 use crate::access::addresses::HostAddress;
 use crate::notify::SecretText;
@@ -41,7 +41,7 @@ impl PageSettings {
     pub(crate) fn certificate_files(
         &self,
         state_dir: &Path,
-    ) -> Result<Option<CertificateFiles>, PageCertificateError> {
+    ) -> anyhow::Result<Option<CertificateFiles>> {
         if !self.has_tls {
             return Ok(None);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use facts::text::error_chain;
@@ -26,15 +27,6 @@ const REFRESH_EVERY: Duration = Duration::from_hours(1);
 /// The pause after each update, multiplied by the number of clusters. Each update lists all nodes,
 /// so the pause batches changes while thousands enrol.
 const PAUSE_PER_CLUSTER: Duration = Duration::from_millis(2);
-
-#[derive(Debug, thiserror::Error)]
-pub enum RosterError {
-    #[error("cannot list the nodes")]
-    Identity(#[from] IdentityError),
-
-    #[error("listing the nodes was aborted")]
-    Aborted,
-}
 
 /// The data in the database that the keepers need.
 type Known = (Vec<KnownNode>, Vec<Expiry>, Option<Timestamp>, Records);
@@ -77,7 +69,7 @@ impl Roster {
                 _ = self.moves.changed() => {}
             }
             if let Err(error) = self.update_keepers().await {
-                tracing::error!("{}", error_chain(&error));
+                tracing::error!("{}", error_chain(error.as_ref()));
             }
             tokio::time::sleep(
                 PAUSE_PER_CLUSTER * u32::try_from(self.rosters.len()).unwrap_or_default(),
@@ -88,7 +80,7 @@ impl Roster {
 
     /// Sends the clusters' tasks what has changed. Call this once before serving, so that
     /// revocations are known.
-    pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
+    pub async fn update_keepers(&mut self) -> anyhow::Result<()> {
         let (nodes, reminders, backup, records) = self.read_identities().await?;
         self.keepers.set_newest_backup(backup);
 
@@ -126,7 +118,7 @@ impl Roster {
         Ok(())
     }
 
-    async fn read_identities(&self) -> Result<Known, RosterError> {
+    async fn read_identities(&self) -> anyhow::Result<Known> {
         let identities = Arc::clone(&self.identities);
         let listed = tokio::task::spawn_blocking(move || {
             let now = Timestamp::now();
@@ -138,7 +130,8 @@ impl Roster {
             ))
         });
         let listed: Result<Result<_, IdentityError>, _> = listed.await;
-        Ok(listed.map_err(|_| RosterError::Aborted)??)
+        let listed = listed.ok().context("listing the nodes was aborted")?;
+        listed.context("cannot list the nodes")
     }
 }
 

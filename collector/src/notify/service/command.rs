@@ -59,11 +59,8 @@ impl Receiver for CommandRow {
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         if !self.program.is_file() {
-            return Err(SecretError::Wrong {
-                receiver: self.name.clone(),
-                key: "program",
-                why: "does not exist",
-            });
+            let why = "does not exist";
+            return Err(SecretError::wrong(&self.name, "program", why));
         }
         Ok(Box::new(CommandChat {
             program: self.program.clone(),

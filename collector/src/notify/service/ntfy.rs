@@ -58,11 +58,8 @@ impl Receiver for NtfyRow {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
         if !is_topic {
-            return Err(SecretError::Wrong {
-                receiver: self.name.clone(),
-                key: "topic",
-                why: "must be at most 64 letters, digits, _ and -",
-            });
+            let why = "must be at most 64 letters, digits, _ and -";
+            return Err(SecretError::wrong(&self.name, "topic", why));
         }
 
         let token = self.token.reveal_if_set(&self.name, "token")?;

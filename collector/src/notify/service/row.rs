@@ -20,14 +20,8 @@ pub(crate) struct SecretUrl {
 impl SecretUrl {
     /// Loads and validates the secret in a row's `url` key.
     pub(crate) fn reveal(url: &Secret, receiver: &str) -> Result<Self, SecretError> {
-        Self::new(url.reveal(receiver, "url")?, receiver, "url")
-    }
-
-    fn new(url: SecretText, receiver: &str, key: &'static str) -> Result<Self, SecretError> {
-        if let Err(why) = check_web_address(url.get()) {
-            let receiver = receiver.to_owned();
-            return Err(SecretError::Wrong { receiver, key, why });
-        }
+        let url = url.reveal(receiver, "url")?;
+        check_web_address(url.get()).map_err(|why| SecretError::wrong(receiver, "url", why))?;
 
         let (path, query) = url.get().split_once('?').unwrap_or((url.get(), ""));
         let mut tokens = Vec::new();
@@ -61,17 +55,15 @@ impl SecretUrl {
     }
 }
 
-fn check_web_address(text: &str) -> Result<(), &'static str> {
-    let Ok(url) = reqwest::Url::parse(text) else {
-        return Err("must be an address that begins with https:// or http://");
-    };
-    if !matches!(url.scheme(), "http" | "https") || !url.has_host() {
-        return Err("must be an address that begins with https:// or http://");
-    }
+fn check_web_address(text: &str) -> Result<reqwest::Url, &'static str> {
+    let url = reqwest::Url::parse(text)
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
+        .ok_or("must be an address that begins with https:// or http://")?;
     if url.fragment().is_some() {
         return Err("must be an address without #");
     }
-    Ok(())
+    Ok(url)
 }
 
 /// Parses a non-secret URL and removes trailing slashes. Credentials are rejected, because they
@@ -80,8 +72,7 @@ pub(crate) fn parse_web_address<'de, D: Deserializer<'de>>(input: D) -> Result<S
     const ALLOWED: &str =
         "an address in quotes that begins with https:// or http://, with no password in it";
     parse_text(input, ALLOWED, |address| {
-        check_web_address(address).ok()?;
-        let url = reqwest::Url::parse(address).ok()?;
+        let url = check_web_address(address).ok()?;
         let is_plain =
             url.username().is_empty() && url.password().is_none() && url.query().is_none();
         is_plain.then(|| address.trim_end_matches('/').to_owned())
@@ -152,7 +143,7 @@ mod tests {
 
     #[test]
     fn secret_url_is_validated_when_loaded() {
-        let open = |url: &str| SecretUrl::new(SecretText::new(url), "ops", "url");
+        let open = |url: &str| SecretUrl::reveal(&Secret::Written(url.to_owned()), "ops");
         let good = open("https://hooks.example/services/T0/B0/abcdefghijkl").unwrap();
         assert_eq!(good.secrets()[1], "abcdefghijkl");
         assert_eq!(format!("{good:?}"), "SecretUrl { url: ***, tokens: [***] }");

@@ -63,11 +63,8 @@ impl Receiver for TelegramRow {
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || ":_-".contains(c));
         if !is_token {
-            return Err(SecretError::Wrong {
-                receiver: self.name.clone(),
-                key: "token",
-                why: "is not a bot token, which looks like 123456:AbC-dEf",
-            });
+            let why = "is not a bot token, which looks like 123456:AbC-dEf";
+            return Err(SecretError::wrong(&self.name, "token", why));
         }
         Ok(Box::new(Telegram {
             api: self.api.clone(),

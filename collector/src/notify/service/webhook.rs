@@ -83,11 +83,8 @@ impl Receiver for WebhookRow {
         if let Some(key) = &key
             && key.get().len() < MIN_KEY_BYTES
         {
-            return Err(SecretError::Wrong {
-                receiver: self.name.clone(),
-                key: "key",
-                why: "must have at least 16 characters: `openssl rand -hex 32` makes one",
-            });
+            let why = "must have at least 16 characters: `openssl rand -hex 32` makes one";
+            return Err(SecretError::wrong(&self.name, "key", why));
         }
 
         let template = self.template.as_ref();
