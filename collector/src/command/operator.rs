@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::{ConfigArg, ScopeArg, add_permission_hint, switch_to_state_dir_owner};
+use crate::store::files;
 
 use crate::access::addresses::AgentAddresses;
 use crate::access::identity::ca::pem;
@@ -198,11 +199,7 @@ fn login_instructions(
 }
 
 fn create_private_file(path: &Path) -> anyhow::Result<(&Path, File)> {
-    let made = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
+    let made = files::create_private_file(path);
     let cannot = || format!("cannot create {}, which must be a new file", path.display());
     Ok((path, made.with_context(cannot)?))
 }

@@ -5,9 +5,8 @@
 //! Without it, every restart would show "Alerts go nowhere" until the next alert. The database is the
 //! wrong place: members share it, but each reaches the receivers by itself.
 
-use std::fs::{self, DirBuilder};
-use std::io::{self, Write as _};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -18,6 +17,7 @@ use proto::token::fingerprint;
 use tokio::task::spawn_blocking;
 
 use super::receivers::OpenReceiver;
+use crate::store::files::{create_private_dir, replace_private_file};
 
 /// Relative to the state directory.
 const DIR: &str = "delivered";
@@ -118,12 +118,8 @@ impl DeliveryRecord {
     pub(crate) fn save(&self, unix_ms: i64) -> io::Result<()> {
         let path = self.path.as_deref().ok_or(io::ErrorKind::NotFound)?;
         let dir = path.parent().ok_or(io::ErrorKind::NotFound)?;
-        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-
-        let mut file = tempfile::NamedTempFile::new_in(dir)?;
-        writeln!(file, "{} {unix_ms}", self.destination)?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        Ok(())
+        create_private_dir(dir)?;
+        let line = format!("{} {unix_ms}\n", self.destination);
+        replace_private_file(path, line.as_bytes())
     }
 }

@@ -1,5 +1,6 @@
 //! Everything that the collector keeps on disk, except for the identities.
 
+pub(crate) mod files;
 pub mod ledger;
 pub mod recording;
 pub mod sql;

@@ -4,9 +4,8 @@
 //! It never comes from the nodes' CA, because a browser that trusted this CA would trust everything
 //! that it signs.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -16,14 +15,15 @@ use facts::text::error_chain;
 use proto::tls::provider;
 use proto::token::fingerprint;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
-use rustls::pki_types::pem::{self, PemObject as _};
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{ServerConfig, version};
 use tokio::time::sleep;
 
 use crate::listen::tls13_builder;
+use crate::store::files::create_private_file;
 
 /// The file in the state directory with the self-signed certificate and its key.
 const SELF_SIGNED_FILE: &str = "page.pem";
@@ -56,7 +56,7 @@ impl CertificateFiles {
         if !path.exists() {
             let text = generate_self_signed_pem(names)
                 .context("cannot create the page's own certificate")?;
-            create_private_file(&path, &text)
+            write_unless_present(&path, &text)
                 .with_context(|| format!("cannot write {}", path.display()))?;
         }
         Ok(Self {
@@ -111,13 +111,8 @@ fn generate_self_signed_pem(names: Vec<String>) -> Result<String, rcgen::Error> 
 }
 
 /// Never overwrites an existing file: its fingerprint may have been shown already.
-fn create_private_file(path: &Path, text: &str) -> io::Result<()> {
-    let created = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
-    let mut file = match created {
+fn write_unless_present(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = match create_private_file(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
         Err(error) => return Err(error),

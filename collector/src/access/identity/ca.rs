@@ -30,6 +30,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::certificate::IssuedCertificate;
 use super::{IdentityError, random};
+use crate::store::files;
 
 pub(crate) const DIR: &str = "ca";
 pub(super) const KEY: &str = "key.pem";
@@ -136,8 +137,7 @@ impl Ca {
         write_synced(&dir.join(KEY), &key.serialize_pem(), 0o600)?;
         write_synced(&dir.join(CERTIFICATE), &certificate.pem(), 0o644)?;
         // Sync, so that a power cut cannot leave a database without its CA.
-        let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
-        synced.map_err(|source| CaError::Write { path: dir, source })?;
+        files::sync(&dir).map_err(|source| CaError::Write { path: dir, source })?;
         Ok(certificate.der().clone())
     }
 

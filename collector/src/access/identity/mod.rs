@@ -32,6 +32,7 @@ use rusqlite::TransactionBehavior;
 use rusqlite::types::FromSql;
 use rustls::pki_types::CertificateDer;
 
+use crate::store::files;
 use crate::store::ledger::{LedgerError, sqlite_schema};
 use crate::store::sql::DATABASE;
 use crate::store::sql::parameter::{Parameter, params};
@@ -346,15 +347,10 @@ impl Identities {
 
 /// Creates a directory that only its owner can read.
 fn create_private_dir(path: &Path) -> Result<(), IdentityError> {
-    use std::os::unix::fs::DirBuilderExt as _;
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
-        .map_err(|source| IdentityError::MakeDir {
-            path: path.to_owned(),
-            source,
-        })
+    files::create_private_dir(path).map_err(|source| IdentityError::MakeDir {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {

@@ -2,9 +2,6 @@
 //!
 //! It is issued on first use, and replaced when it no longer works. So it needs no reminder.
 
-use std::io::{self, Write as _};
-use std::path::Path;
-
 use facts::name::identity::Identity;
 use jiff::{SignedDuration, Timestamp};
 use rustls::pki_types::pem::PemObject as _;
@@ -12,6 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::ca::pem;
 use super::{Identities, IdentityError};
+use crate::store::files;
 
 /// The file with certificate and key, in the state directory.
 const FILE: &str = "root.pem";
@@ -36,19 +34,11 @@ impl Identities {
 
         let (issued, key) = self.add_person(&Identity::collector_root(), now)?;
         let text = pem(&issued.der) + &key.serialize_pem();
-        match save_atomically(self.state_dir(), &path, &text) {
+        match files::replace_private_file(&path, text.as_bytes()) {
             Ok(()) => Ok(text),
             Err(source) => Err(IdentityError::MakeDir { path, source }),
         }
     }
-}
-
-/// Replaces the file at once, with mode 0600. Several commands can do that at the same time.
-fn save_atomically(dir: &Path, path: &Path, text: &str) -> io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(dir)?;
-    file.write_all(text.as_bytes())?;
-    file.persist(path)?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Gathers the state of the collector itself every few seconds, and passes it to [`CollectorWatch`].
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +19,7 @@ use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::registry::keepers::Keepers;
 use crate::cluster::registry::placement::ClusterPlacement;
 use crate::notify::health::DeliveryHealth;
+use crate::store::files::replace_private_file;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// The file with the collector's problems and their alerts, relative to the state directory.
@@ -216,17 +216,10 @@ impl StateFile {
         if self.writing.is_none() && json != self.saved {
             let path = self.path.clone();
             self.writing = Some(spawn_blocking(move || {
-                write_atomically(&path, &json).map(|()| json)
+                replace_private_file(&path, &json).ok().map(|()| json)
             }));
         }
     }
-}
-
-fn write_atomically(path: &Path, json: &[u8]) -> Option<()> {
-    let mut file = tempfile::NamedTempFile::new_in(path.parent()?).ok()?;
-    file.write_all(json).ok()?;
-    file.as_file().sync_all().ok()?;
-    file.persist(path).map(drop).ok()
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Opens, checks and migrates the SQLite file.
 
-use std::fs::{File, Metadata};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode, TransactionBehavior};
 
 use super::LedgerError;
+use crate::store::files;
 use crate::store::sql::schema::{self, MIGRATIONS};
 use crate::store::sql::sqlite::configure;
 use crate::store::sql::transaction::SqlResult;
@@ -42,8 +42,9 @@ pub(super) fn open_with(path: &Path, migrations: &[&str]) -> Result<Connection, 
             source,
         },
     };
-    // SQLite reports a file that cannot be created, and this fails for one that exists.
-    drop(create_private(path));
+    // SQLite would make the file world-readable. Its auxiliary files inherit the mode. SQLite reports
+    // a file that cannot be created, and this fails for one that exists.
+    drop(files::create_private_file(path));
     let mut connection = Connection::open(path).map_err(failed)?;
     configure(&mut connection).map_err(failed)?;
     let found = schema_version(&connection).map_err(failed)?;
@@ -99,9 +100,7 @@ fn sync_wal(path: &Path) -> Result<(), LedgerError> {
     let mut name = path.as_os_str().to_owned();
     name.push("-wal");
     let path = PathBuf::from(name);
-    File::open(&path)
-        .and_then(|log| log.sync_all())
-        .map_err(|source| LedgerError::Sync { path, source })
+    files::sync(&path).map_err(|source| LedgerError::Sync { path, source })
 }
 
 fn damaged_error(path: &Path, error: &rusqlite::Error) -> LedgerError {
@@ -123,16 +122,6 @@ fn migrate(connection: &mut Connection, migrations: &[&str]) -> SqlResult<()> {
     Ok(transaction.commit()?)
 }
 
-/// Creates a file with mode 0600; SQLite would make it world-readable. Its auxiliary files inherit
-/// the mode.
-fn create_private(path: &Path) -> std::io::Result<File> {
-    File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-}
-
 /// Saves a copy of the database, and replaces an earlier one.
 pub(crate) fn save_copy(connection: &Connection, to: &Path) -> Result<(), LedgerError> {
     // Write under a temporary name, so that a partial copy is never mistaken for a complete one.
@@ -143,7 +132,7 @@ pub(crate) fn save_copy(connection: &Connection, to: &Path) -> Result<(), Ledger
     };
     // If a leftover cannot be removed, the next step reports it.
     drop(std::fs::remove_file(&part));
-    create_private(&part).map_err(failed)?;
+    files::create_private_file(&part).map_err(failed)?;
 
     if let Err(source) = connection.execute("VACUUM INTO ?1", [part.to_string_lossy()]) {
         // Give the space back: the disk may be full.
@@ -156,7 +145,7 @@ pub(crate) fn save_copy(connection: &Connection, to: &Path) -> Result<(), Ledger
 
 /// Renames a file, and syncs both its content and its new name to the disk.
 fn rename_synced(from: &Path, to: &Path) -> std::io::Result<()> {
-    File::open(from)?.sync_all()?;
+    files::sync(from)?;
     std::fs::rename(from, to)?;
-    File::open(to.parent().unwrap_or(Path::new("/")))?.sync_all()
+    files::sync(to.parent().unwrap_or(Path::new("/")))
 }

@@ -1,10 +1,9 @@
 //! The files of the recordings. A chunk is a part of a segment, as compressed JSON lines. It is
 //! written once, so that no input reaches the disk twice.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Write};
 use std::ops::RangeInclusive;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
 use facts::name::identity::ClusterId;
@@ -16,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::anonymize::Anonymizer;
 use super::{DAY_MS, ExportError, MAX_EXPORT_BYTES, Names, SEGMENT_MS};
+use crate::store::files::create_private_dir;
 
 const MAX_AGE_MS: i64 = 30 * DAY_MS;
 /// The size of all recordings from which the oldest are deleted early.
@@ -110,10 +110,7 @@ impl Directory {
             position,
             part,
         } = name;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.path)?;
+        create_private_dir(&self.path)?;
         if self.pruned_unix_ms.abs_diff(began_unix_ms) >= PRUNE_EVERY_MS {
             self.prune(began_unix_ms)?;
         }

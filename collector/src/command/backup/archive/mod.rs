@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -23,7 +23,8 @@ use rusqlite::{Connection, OpenFlags};
 
 use self::age::Age;
 use crate::access::identity::{CA_DIR, CACHE, Identities};
-use crate::store::ledger::{LedgerError, sqlite_schema};
+use crate::store::files;
+use crate::store::ledger::sqlite_schema;
 use crate::store::sql::DATABASE;
 
 /// The number of SQLite pages copied between two progress reports.
@@ -33,7 +34,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
 /// The permissions of created files: only the owner has access.
 const FILE_MODE: u32 = 0o600;
-const DIR_MODE: u32 = 0o700;
 const OTHERS_WRITE: u32 = 0o022;
 const STICKY: u32 = 0o1000;
 /// The directory for temporary database copies if another user controls the backup's directory.
@@ -117,9 +117,7 @@ pub fn write(
             io::ErrorKind::AlreadyExists => already_exists(to),
             _ => failed(error.error),
         })?;
-    File::open(target_dir)
-        .and_then(|dir| dir.sync_all())
-        .map_err(failed)?;
+    files::sync(target_dir).map_err(failed)?;
     Ok(bytes)
 }
 

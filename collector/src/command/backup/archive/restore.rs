@@ -6,16 +6,15 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use jiff::Timestamp;
 
 use super::age::{self, Age};
-use super::{DIR_MODE, FILE_MODE, failed_to};
-use crate::access::identity::{CA_DIR, CACHE, Identities, IdentityError};
-use crate::store::ledger::LedgerError;
+use super::failed_to;
+use crate::access::identity::{CA_DIR, CACHE, Identities};
+use crate::store::files::{create_private_dir, create_private_file, sync};
 use crate::store::ledger::database::skip_problem_numbers;
 use crate::store::sql::DATABASE;
 
@@ -105,9 +104,7 @@ pub fn restore(
             fs::rename(&unpacked, state_dir.join(what)).map_err(failed)?;
         }
     }
-    File::open(state_dir)
-        .and_then(|dir| dir.sync_all())
-        .map_err(failed)
+    sync(state_dir).map_err(failed)
 }
 
 /// Checks and upgrades the unpacked backup, and skips the numbers that were given out since it was made.
@@ -142,17 +139,13 @@ fn unpack(archive: File, into: &Path) -> io::Result<()> {
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         };
 
-        let mut file = fs::OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(FILE_MODE)
-            .open(into.join(relative_path))?;
+        let mut file = create_private_file(&into.join(relative_path))?;
         io::copy(&mut entry, &mut file)?;
         file.sync_all()?;
     }
     // Drain what follows the last file: a pipe must be read to the end.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
-    File::open(into.join(CA_DIR))?.sync_all()
+    sync(&into.join(CA_DIR))
 }
 
 /// Returns the path within the state directory, or `None` if a backup has no such entry.
@@ -170,12 +163,4 @@ fn allowed_path(path: &Path) -> Option<PathBuf> {
         [CA_DIR, name] => Some(Path::new(CA_DIR).join(name)),
         _ => None,
     }
-}
-
-/// Creates a directory that only its owner can read. Leaves an existing one unchanged.
-fn create_private_dir(path: &Path) -> io::Result<()> {
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(DIR_MODE)
-        .create(path)
 }
