@@ -1,9 +1,7 @@
 //! `quorate-collector init`: creates the collector's identity, and prints the join command.
 
-use anyhow::Context as _;
 use jiff::Timestamp;
 
-use super::move_store::TargetStore;
 use super::{ConfigArg, add_permission_hint};
 use crate::access::addresses::HostAddress;
 use crate::access::identity::Identities;
@@ -20,10 +18,6 @@ pub(crate) struct Args {
     /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
     #[arg(long = "address", value_name = "ADDRESS", value_parser = parse_address)]
     addresses: Vec<String>,
-    /// Keep everything in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
-    /// from standard input, which keeps the password out of `ps`
-    #[arg(long, value_name = "URL")]
-    store: Option<String>,
 }
 
 fn parse_address(text: &str) -> Result<String, String> {
@@ -38,23 +32,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         [] => host_name().into_iter().collect(),
         given => given.to_vec(),
     };
-    let store = match &args.store {
-        Some(url) => Some(TargetStore::connect(url)?),
-        None => None,
-    };
-    if let Some(store) = &store {
-        store.check_empty()?;
-    }
 
-    let mut identities =
+    let identities =
         Identities::init(&config.state_dir, &addresses, now).map_err(add_permission_hint)?;
-    if let Some(store) = store {
-        let moved = store.migrate_from_sqlite(&config, identities);
-        moved.context(
-            "the collector is set up, but on SQLite; to try PostgreSQL again, run `quorate-collector move`",
-        )?;
-        identities = Identities::open(&config.state_dir)?;
-    }
 
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(

@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 /// A reachable PostgreSQL database to move to.
-pub(super) struct TargetStore {
+struct TargetStore {
     url: String,
     server: Postgres,
     owner: Option<String>,
@@ -62,7 +62,7 @@ pub(super) struct TargetStore {
 impl TargetStore {
     /// Connects to `url`, or to the URL on standard input if it is `-`, and warns about unsafe
     /// settings.
-    pub(super) fn connect(url: &str) -> Result<Self> {
+    fn connect(url: &str) -> Result<Self> {
         let url = match url {
             "-" => std::io::read_to_string(std::io::stdin())?.trim().to_owned(),
             url => url.to_owned(),
@@ -85,7 +85,12 @@ impl TargetStore {
         Ok(Self { url, server, owner })
     }
 
-    pub(super) fn check_empty(&self) -> Result<()> {
+    /// Copies the SQLite file into this empty database, and makes the collector its first member.
+    fn migrate_from_sqlite(&self, config: &Config, identities: Identities) -> Result<()> {
+        ensure!(
+            self.owner.as_deref() != Some(identities.id()),
+            "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
+        );
         ensure!(
             self.owner.is_none(),
             "this database holds a collector already: use an empty one, or run `quorate-collector add member` on that collector"
@@ -95,20 +100,6 @@ impl TargetStore {
                 .transaction(SqlAccess::Write, can_create_tables)?,
             "this user cannot create tables in the database: run `ALTER DATABASE quorate OWNER TO quorate` in PostgreSQL, with your names"
         );
-        Ok(())
-    }
-
-    /// Copies the SQLite file into this empty database, and makes the collector its first member.
-    pub(super) fn migrate_from_sqlite(
-        &self,
-        config: &Config,
-        identities: Identities,
-    ) -> Result<()> {
-        ensure!(
-            self.owner.as_deref() != Some(identities.id()),
-            "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
-        );
-        self.check_empty()?;
 
         let member = CollectorMember {
             name: host_name().context("this machine has no valid host name")?,

@@ -3,6 +3,7 @@
 use super::site::{DATABASE, MemberSite, wait};
 
 const ROOT_CERTIFICATE: &str = "/etc/quorate/postgres-ca.pem";
+const SECOND_CONFIG: &str = "/etc/quorate/second.toml";
 
 /// Turns on TLS and a password, and moves the second member to the new URL.
 pub(super) fn check(site: &mut MemberSite) {
@@ -56,7 +57,13 @@ pub(super) fn check(site: &mut MemberSite) {
     site.sql("GRANT ALL ON DATABASE granted TO quorate");
     let (rack, member) = (&site.cluster.rack, &mut site.others[0]);
     let granted = good.replace("/quorate?", "/granted?");
-    let refused = member.command(rack, &["init", "--store", &granted]);
+    // Only a collector that is no member yet has tables to create.
+    let config = rack.path(member.station(), SECOND_CONFIG).unwrap();
+    std::fs::write(config, "state_dir = '/var/lib/quorate/second'").unwrap();
+    member
+        .command(rack, &["init", "--config", SECOND_CONFIG])
+        .unwrap();
+    let refused = member.command(rack, &["move", "--to", &granted, "--config", SECOND_CONFIG]);
     assert!(refused.unwrap_err().to_string().contains("OWNER TO"));
 
     member.command(rack, &["move", "--to", &good]).unwrap();
