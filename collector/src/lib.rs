@@ -23,7 +23,9 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use facts::text::error_chain;
 
 use command::exit::{NO_ANSWER, USAGE, print_error};
-use command::{add, check_config, init, list, operator, receiver, remove, rename_cluster, run};
+use command::{
+    ConfigArg, add, check_config, init, list, operator, receiver, remove, rename_cluster, run,
+};
 
 pub use command::run::{RELOADED, TRENDS_NOT_SAVED};
 pub use listen::revocations::CONNECTION_CLOSED;
@@ -39,7 +41,8 @@ struct CollectorCli {
 
 #[derive(Debug, Subcommand)]
 enum CollectorCommand {
-    Run(run::Args),
+    /// Runs the collector until SIGTERM
+    Run(ConfigArg),
     Init(init::Args),
     /// Adds a token for nodes, a person, an API key, a member or a receiver
     #[command(subcommand)]
@@ -50,12 +53,18 @@ enum CollectorCommand {
     Unbind(operator::UnbindOperator),
     Backup(command::backup::Backup),
     Restore(command::backup::Restore),
-    ResetLedger(command::reset_ledger::Args),
-    ReplaceCa(command::replace_ca::Args),
+    /// Replaces a damaged or missing collector.db. Keeps nodes and people, and forgets the rest. First make sure that no node is in maintenance
+    ResetLedger(ConfigArg),
+    /// Replaces a stolen CA, and locks out all nodes and people until they get new certificates
+    ///
+    /// Stop the collector first. Afterwards, `quorate install` joins the nodes again. The history is kept.
+    ReplaceCa(ConfigArg),
     Move(command::move_store::Args),
-    CheckConfig(check_config::Args),
+    /// Checks the configuration
+    CheckConfig(ConfigArg),
     Replay(command::replay::Args),
-    RootIdentity(operator::RootOperator),
+    /// Prints the key of root on this machine, or `null` before `init`; `quorate` runs this itself
+    RootIdentity(ConfigArg),
     /// Tests a receiver of the configuration on standard input; `add receiver` runs this itself
     #[command(hide = true)]
     ProbeReceiver {

@@ -26,6 +26,10 @@ impl HostAddress {
         })
     }
 
+    pub(crate) fn parse_all(texts: &[String]) -> Result<Vec<Self>, BadAddress> {
+        texts.iter().map(|text| Self::parse(text)).collect()
+    }
+
     fn try_parse(text: &str) -> Option<Self> {
         let (host, port) = split_port(text)?;
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte);

@@ -105,8 +105,7 @@ impl Collector {
             [] => identities.addresses()?,
             configured => configured.to_vec(),
         };
-        let addresses = texts.iter().map(|text| HostAddress::parse(text));
-        let addresses: Vec<HostAddress> = addresses.collect::<Result<_, _>>()?;
+        let addresses = HostAddress::parse_all(&texts)?;
 
         let identities = Arc::new(identities);
         let refusals = Arc::default();

@@ -7,15 +7,8 @@ use crate::command::exit::{note, print};
 use crate::config::Config;
 use health::words::unmatched_route;
 
-/// Checks the configuration
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(flatten)]
-    config_file: ConfigArg,
-}
-
-pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let config = args.config_file.read_strictly()?;
+pub(crate) fn run(config_file: &ConfigArg) -> anyhow::Result<()> {
+    let config = config_file.read_strictly()?;
     switch_to_state_dir_owner(&config)?;
     // Read the receivers' secrets, so that an unreadable one is found now and not when an alert is
     // due.

@@ -1,9 +1,8 @@
 //! `quorate-collector add operator`, `unbind` and `root-identity`: the certificates of people.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -55,13 +54,6 @@ pub(crate) struct UnbindOperator {
     name: IdentityName,
 }
 
-/// Prints the key of root on this machine, or `null` before `init`; `quorate` runs this itself
-#[derive(Debug, clap::Args)]
-pub(crate) struct RootOperator {
-    #[command(flatten)]
-    config_file: ConfigArg,
-}
-
 pub(crate) fn unbind(UnbindOperator { config_file, name }: &UnbindOperator) -> anyhow::Result<()> {
     let (_, identities) = config_file.open()?;
     if !identities.unbind(name)? {
@@ -73,8 +65,8 @@ pub(crate) fn unbind(UnbindOperator { config_file, name }: &UnbindOperator) -> a
     ))
 }
 
-pub(crate) fn print_root_identity(args: &RootOperator) -> anyhow::Result<()> {
-    print_json(&root_credentials(args)?)
+pub(crate) fn print_root_identity(config_file: &ConfigArg) -> anyhow::Result<()> {
+    print_json(&root_credentials(config_file)?)
 }
 
 /// The credentials file that `quorate` reads.
@@ -94,21 +86,21 @@ impl Credentials {
         own: &AgentAddresses,
         certificate_pem: String,
         key_pem: String,
-    ) -> Result<Self, IdentityError> {
-        Ok(Self {
+    ) -> Self {
+        Self {
             collector: identities.id().to_owned(),
             addresses: identities.all_member_addresses(own),
             certificate_pem,
             key_pem,
             trust_pem: pem(identities.ca()),
-        })
+        }
     }
 }
 
 /// Returns the credentials of root on this machine, or `None` before `init`. This runs before each
 /// of root's `quorate` commands, so it does not sync with other members.
-fn root_credentials(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
-    let config = Config::read(args.config_file.config.as_deref())?;
+fn root_credentials(config_file: &ConfigArg) -> anyhow::Result<Option<Credentials>> {
+    let config = Config::read(config_file.config.as_deref())?;
     switch_to_state_dir_owner(&config)?;
     let identities = match Identities::open(&config.state_dir) {
         Err(IdentityError::NotMade { .. }) => return Ok(None),
@@ -130,7 +122,7 @@ fn root_credentials(args: &RootOperator) -> anyhow::Result<Option<Credentials>> 
         &own,
         both.clone(),
         both,
-    )?))
+    )))
 }
 
 /// Issues a certificate for a person, and writes the credentials to a file or to standard output.
@@ -150,7 +142,7 @@ pub(super) fn add(args: &AddOperator) -> anyhow::Result<()> {
         note(format!("revoked the files and sessions of {older}"));
     }
 
-    let credentials = Credentials::new(&identities, &own, pem(&issued.der), key.serialize_pem())?;
+    let credentials = Credentials::new(&identities, &own, pem(&issued.der), key.serialize_pem());
     let text = serde_json::to_string_pretty(&credentials)?;
     // If no login link can be created, only report that: the credentials are useful without one.
     let login = login_instructions(&config, &identities, &issued.serial)

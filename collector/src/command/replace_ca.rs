@@ -5,17 +5,8 @@ use jiff::Timestamp;
 use super::ConfigArg;
 use crate::command::exit::print;
 
-/// Replaces a stolen CA, and locks out all nodes and people until they get new certificates
-///
-/// Stop the collector first. Afterwards, `quorate install` joins the nodes again. The history is kept.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(flatten)]
-    config_file: ConfigArg,
-}
-
-pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (_, identities) = args.config_file.open()?;
+pub(crate) fn run(config_file: &ConfigArg) -> anyhow::Result<()> {
+    let (_, identities) = config_file.open()?;
     let has_members = identities.membership().is_some();
     identities.replace_ca(Timestamp::now())?;
 

@@ -15,15 +15,8 @@ use crate::command::exit::print;
 use crate::store::ledger::{LedgerError, sqlite_schema};
 use crate::store::sql::DATABASE;
 
-/// Replaces a damaged or missing collector.db. Keeps nodes and people, and forgets the rest. First make sure that no node is in maintenance
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(flatten)]
-    config_file: ConfigArg,
-}
-
-pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (config, identities) = args.config_file.open()?;
+pub(crate) fn run(config_file: &ConfigArg) -> anyhow::Result<()> {
+    let (config, identities) = config_file.open()?;
     ensure!(
         identities.membership().is_none(),
         "this collector's ledger is in PostgreSQL: restore that database instead"

@@ -40,6 +40,7 @@ use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
 use crate::process::machine;
 use crate::process::running;
+use crate::process::runtime::run_if_some;
 use crate::process::systemd::SystemdWatchdog;
 use crate::store::ledger::retention::Retention;
 use crate::store::ledger::store::LedgerStore;
@@ -60,20 +61,13 @@ const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
 /// How long shutdown waits for the latest trends to be saved.
 const SHUTDOWN_TRENDS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs the collector until SIGTERM
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    #[command(flatten)]
-    config_file: ConfigArg,
-}
-
-pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (config, identities) = args.config_file.open()?;
+pub(crate) fn run(config_file: &ConfigArg) -> anyhow::Result<()> {
+    let (config, identities) = config_file.open()?;
     log::init();
     raise_open_file_limit();
     let runtime =
         crate::process::runtime::start().context("cannot start the collector's threads")?;
-    runtime.block_on(run_collector(&config, identities, &args.config_file))
+    runtime.block_on(run_collector(&config, identities, config_file))
 }
 
 /// Starts the listeners and all background tasks, and runs until a signal arrives or a task stops.
@@ -117,7 +111,8 @@ async fn run_collector(
         collector_id: identities.id().to_owned(),
         member: member_name.to_owned(),
     };
-    let http = serve_http(http, metric_sources(config, &collector, &delivery, &checks));
+    let sources = metric_sources(config, &collector, &delivery, &checks);
+    let http = run_if_some(http.map(|http| http.serve(sources)));
     let watchdog = SystemdWatchdog::new(
         Arc::clone(&systemd),
         Arc::clone(&keepers),
@@ -233,21 +228,12 @@ fn serve_page(
     services: Routes,
     checks: Arc<ChecksService>,
 ) -> (Routes, impl Future<Output = ()> + use<>) {
-    let (services, serving) = match page {
-        Some(web) => {
-            let services = services.add_service(web.login_service(collector));
-            let serving = web.serve(collector, services.clone(), checks);
-            (services, Some(serving))
-        }
-        None => (services, None),
+    let Some(web) = page else {
+        return (services, run_if_some(None));
     };
-    let serving = async move {
-        match serving {
-            Some(serving) => serving.await,
-            None => pending().await,
-        }
-    };
-    (services, serving)
+    let services = services.add_service(web.login_service(collector));
+    let serving = web.serve(collector, services.clone(), checks);
+    (services, run_if_some(Some(serving)))
 }
 
 /// Collects the data sources for the local health and metrics endpoints.
@@ -265,14 +251,6 @@ fn metric_sources(
         refusals: collector.refusals(),
         given: Arc::clone(&checks.given),
         receivers: delivery.receivers(),
-    }
-}
-
-/// Serves health and metrics. Never completes if they are disabled.
-async fn serve_http(listener: Option<HttpListener>, sources: MetricSources) {
-    match listener {
-        Some(listener) => listener.serve(sources).await,
-        None => pending().await,
     }
 }
 

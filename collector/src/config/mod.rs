@@ -175,12 +175,9 @@ impl Config {
 
     /// Parses the hosts, and adds the configured ports for agents and for enrolment.
     pub(crate) fn agent_addresses(&self, hosts: &[String]) -> Result<AgentAddresses, BadAddress> {
-        let hosts: Result<Vec<_>, _> = hosts.iter().map(|text| HostAddress::parse(text)).collect();
-        Ok(AgentAddresses::new(
-            &hosts?,
-            self.listen.port(),
-            self.enrolment.listen.port(),
-        ))
+        let (fleet, enrolment) = (self.listen.port(), self.enrolment.listen.port());
+        let hosts = HostAddress::parse_all(hosts)?;
+        Ok(AgentAddresses::new(&hosts, fleet, enrolment))
     }
 }
 

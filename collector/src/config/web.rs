@@ -83,7 +83,6 @@ impl Config {
             [] => identities.addresses()?,
             configured => configured.to_vec(),
         };
-        let addresses = texts.iter().map(|text| HostAddress::parse(text));
         let proxy_login = match self.web.proxy_user.as_str() {
             "" => None,
             header => Some(ProxyLogin {
@@ -97,7 +96,7 @@ impl Config {
             certificate: self.web.certificate.clone().zip(self.web.key.clone()),
             base: BASE.to_owned(),
             url: self.alerts.page.clone(),
-            addresses: addresses.collect::<Result<_, BadAddress>>()?,
+            addresses: HostAddress::parse_all(&texts)?,
             machine_hosts: machine::hosts(),
             trusted_proxies: self.web.trusted_proxies.clone(),
             proxy_login,

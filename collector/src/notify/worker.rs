@@ -23,6 +23,7 @@ use super::own::collector_watch::for_delivery;
 use super::receivers::OpenReceiver;
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
 use crate::cluster::registry::keepers::Keepers;
+use crate::process::runtime::run_if_some;
 
 use crate::cluster::keeper::handle::ClustersWithPendingAlerts;
 use crate::cluster::keeper::view::ClusterView;
@@ -116,7 +117,7 @@ impl<S: RequestSender> Worker<S> {
                 },
                 _ = own.changed() => {}
                 _ = self.stops.changed() => {}
-                () = sleep_until_some(repeat_at) => repeat_at = self.resend_all_open_alerts().await,
+                () = run_if_some(repeat_at.map(sleep_until)) => repeat_at = self.resend_all_open_alerts().await,
             }
         }
         state.outbox
@@ -574,14 +575,6 @@ fn is_open_critical(message: &Message) -> bool {
 fn crash_outcome() -> DeliveryOutcome {
     DeliveryOutcome::Refused {
         why: "sending it panicked; this is a bug, please report it".to_owned(),
-    }
-}
-
-/// Sleeps forever if `at` is `None`.
-async fn sleep_until_some(at: Option<Instant>) {
-    match at {
-        Some(at) => sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }
 

@@ -16,6 +16,14 @@ pub(crate) fn start() -> std::io::Result<Runtime> {
         .build()
 }
 
+/// Runs a future that can be absent. Without one, this never completes.
+pub(crate) async fn run_if_some<F: Future>(future: Option<F>) -> F::Output {
+    match future {
+        Some(future) => future.await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Delays an idle thread so that work accumulates, if there are thousands of agents. Waking a
 /// thread costs as much as handling a heartbeat.
 fn gather_work() {

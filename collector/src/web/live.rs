@@ -5,7 +5,6 @@
 //! stops if rendering stalls.
 
 use std::convert::Infallible;
-use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,11 +24,13 @@ use views::html::links::Links;
 use views::html::live::{ALIVE, ALIVE_EVERY_MS, REGION};
 use views::{Content, Region};
 
+use super::page_version::PageSources;
 use super::pages::PageCache;
 use super::reader::shared_reader;
 use super::server::WebServer;
 use super::shared::{SharedReceiver, SharedSender};
 use super::target::{PagePlace, Target};
+use crate::process::runtime::run_if_some;
 
 /// The most events buffered for one browser.
 const MAX_UNSENT: usize = 64;
@@ -105,12 +106,7 @@ impl WebServer {
             }
 
             sleep(RENDER_PAUSE).await;
-            let changed = async {
-                match maker.sources {
-                    Some(sources) => sources.changed().await,
-                    None => pending().await,
-                }
-            };
+            let changed = run_if_some(maker.sources.map(PageSources::changed));
             // Render again even without a change, to update ages and send the keep-alive event.
             let longest_wait = Duration::from_millis(ALIVE_EVERY_MS) - RENDER_PAUSE;
             let _ = timeout(longest_wait, changed).await;

@@ -23,6 +23,7 @@ use super::settings::PageSettings;
 use crate::api::checks::ChecksService;
 use crate::api::serve::Collector;
 use crate::notify::Transport;
+use crate::process::runtime::run_if_some;
 
 /// A web server that has bound its port but does not serve requests yet.
 pub(crate) struct Web {
@@ -55,11 +56,7 @@ impl Web {
 
         let files = settings.certificate_files(state_dir)?;
         let opened = files.map(PageCertificate::open).transpose()?;
-        let (tls, certificate_reload): (_, Pin<Box<dyn Future<Output = ()> + Send>>) = match opened
-        {
-            Some((tls, certificate_reload)) => (Some(tls), Box::pin(certificate_reload)),
-            None => (None, Box::pin(std::future::pending())),
-        };
+        let (tls, reload) = opened.unzip();
 
         Ok(Self {
             settings,
@@ -67,7 +64,7 @@ impl Web {
             transport,
             listener,
             tls,
-            certificate_reload,
+            certificate_reload: Box::pin(run_if_some(reload)),
         })
     }
 
