@@ -162,7 +162,7 @@ impl Config {
         }
 
         for named in self.receivers.named() {
-            let name = named.receiver.name();
+            let name = named.name;
             if self.lacks_route(name) {
                 let why = format!(
                     "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"

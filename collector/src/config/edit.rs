@@ -90,7 +90,7 @@ impl ConfigText {
     /// and the text of those routes.
     pub(crate) fn without_receiver(&self, name: &str) -> anyhow::Result<(Self, String)> {
         let named = self.config.receivers.find(name)?;
-        let name = named.receiver.name();
+        let name = named.name;
         let mut document: DocumentMut = self.text.parse()?;
         let by_hand = || {
             format!(

@@ -104,12 +104,12 @@ impl DeliveryService {
         let tables = Arc::new(config.receivers);
         let rows = tables.named();
         self.health
-            .set_receivers(rows.iter().map(|row| (row.receiver.name(), row.kind)));
+            .set_receivers(rows.iter().map(|row| (row.name, row.kind)));
 
         let (stop, stops) = watch::channel(false);
         let mut workers = JoinSet::new();
         for row in &rows {
-            let name = row.receiver.name().to_owned();
+            let name = row.name.to_owned();
             let outbox = outboxes.remove(&name);
             let outbox = outbox.unwrap_or_else(|| Outbox::new(&name));
             let supervisor = Supervisor {
@@ -201,7 +201,7 @@ impl Supervisor {
             // A secret can be on a file system that hangs, such as /etc/pve.
             let mut opening = spawn_blocking(move || {
                 let rows = tables.named();
-                let row = rows.iter().find(|row| row.receiver.name() == name)?;
+                let row = rows.iter().find(|row| row.name == name)?;
                 Some(row.open())
             });
             let opened = match timeout(REOPEN_AFTER, &mut opening).await {

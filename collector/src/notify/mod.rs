@@ -66,6 +66,7 @@ macro_rules! chats {
                     named.push(ReceiverRow {
                         kind: stringify!($file),
                         row,
+                        name: &receiver.name,
                         receiver,
                     });
                 })+
@@ -250,8 +251,6 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
 
 /// The configuration of one receiver: a `[[receiver.NAME]]` table.
 pub(crate) trait Receiver: std::fmt::Debug {
-    fn name(&self) -> &str;
-
     /// Finds the keys that do not go together.
     fn conflicts(&self) -> Vec<KeyError> {
         Vec::new()

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use proto::hex::to_hex;
+use proto::token::fingerprint;
+
 use super::{Chat, Receiver, ReceiverTables, SecretError};
 use crate::notify::setting::KeyError;
 
@@ -21,6 +24,7 @@ pub(crate) struct ReceiverRow<'a> {
     pub(crate) kind: &'static str,
     /// The index among the receivers of the same kind.
     pub(crate) row: usize,
+    pub(crate) name: &'a str,
     pub(crate) receiver: &'a dyn Receiver,
 }
 
@@ -32,14 +36,12 @@ impl ReceiverRow<'_> {
 
     fn config_hash(&self) -> String {
         let row = format!("{} {:?}", self.kind, self.receiver);
-        let digest = ring::digest::digest(&ring::digest::SHA256, row.as_bytes());
-        let bytes = digest.as_ref().iter().take(6);
-        bytes.map(|byte| format!("{byte:02x}")).collect()
+        to_hex(&fingerprint(row.as_bytes())[..6])
     }
 
     pub(crate) fn open(&self) -> Result<OpenReceiver, SecretError> {
         Ok(OpenReceiver {
-            name: self.receiver.name().to_owned(),
+            name: self.name.to_owned(),
             kind: self.kind,
             chat: self.receiver.build_client()?,
             config_hash: self.config_hash(),
@@ -65,15 +67,12 @@ pub(crate) fn find_name<'a>(names: &[&'a str], wanted: &str) -> Result<&'a str, 
 
 impl ReceiverTables {
     pub(crate) fn names(&self) -> Vec<&str> {
-        self.named().iter().map(|row| row.receiver.name()).collect()
+        self.named().iter().map(|row| row.name).collect()
     }
 
     pub(crate) fn find(&self, wanted: &str) -> anyhow::Result<ReceiverRow<'_>> {
         let name = find_name(&self.names(), wanted).map_err(anyhow::Error::msg)?;
-        let row = self
-            .named()
-            .into_iter()
-            .find(|row| row.receiver.name() == name);
+        let row = self.named().into_iter().find(|row| row.name == name);
         row.ok_or_else(|| anyhow::anyhow!("there is no receiver {name:?}"))
     }
 
@@ -91,7 +90,7 @@ impl ReceiverTables {
                 found.push(KeyError::new(named.key(&conflict.key), conflict.why));
             }
 
-            let name = named.receiver.name();
+            let name = named.name;
             if let Some(other) = kinds.insert(name, named.kind) {
                 let why = format!("{name:?} is already used by a [[receiver.{other}]]");
                 found.push(KeyError::new(named.key("name"), why));

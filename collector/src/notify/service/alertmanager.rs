@@ -38,7 +38,7 @@ const ANNOTATION_BYTES: usize = 8_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct AlertmanagerRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(deserialize_with = "parse_web_address")]
     server: String,
     #[serde(default, deserialize_with = "parse_one_line")]
@@ -65,10 +65,6 @@ enum Login {
 }
 
 impl Receiver for AlertmanagerRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         let mut found = check_user_and_password(&self.user, &self.password);
         if self.token.is_set() && self.password.is_set() {

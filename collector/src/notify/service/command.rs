@@ -25,7 +25,7 @@ const VARIABLE_BYTES: usize = 4_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct CommandRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(deserialize_with = "parse_path")]
     program: PathBuf,
     #[serde(default, deserialize_with = "parse_arguments")]
@@ -45,32 +45,17 @@ fn parse_arguments<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D
     Ok(arguments)
 }
 
-#[derive(Debug)]
-struct CommandChat {
-    program: PathBuf,
-    arguments: Vec<String>,
-    changes: bool,
-}
-
 impl Receiver for CommandRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         if !self.program.is_file() {
             let why = "does not exist";
             return Err(SecretError::wrong(&self.name, "program", why));
         }
-        Ok(Box::new(CommandChat {
-            program: self.program.clone(),
-            arguments: self.arguments.clone(),
-            changes: self.changes,
-        }))
+        Ok(Box::new(self.clone()))
     }
 }
 
-impl Chat for CommandChat {
+impl Chat for CommandRow {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
         if message.kind == MessageKind::Changed && !self.changes {

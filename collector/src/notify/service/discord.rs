@@ -33,7 +33,7 @@ const THREAD_ERRORS: [u64; 2] = [50_083, 220_001];
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct DiscordRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     url: Secret,
 }
 
@@ -43,10 +43,6 @@ struct Discord {
 }
 
 impl Receiver for DiscordRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let url = SecretUrl::reveal(&self.url, &self.name)?;
         Ok(Box::new(Discord { url }))

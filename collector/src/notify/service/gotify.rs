@@ -23,7 +23,7 @@ const LINES_BYTES: usize = 8_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct GotifyRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(deserialize_with = "parse_web_address")]
     server: String,
     token: Secret,
@@ -36,10 +36,6 @@ struct Gotify {
 }
 
 impl Receiver for GotifyRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(Gotify {
             server: self.server.clone(),

@@ -36,7 +36,7 @@ const MAX_TO: usize = 50;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct MailRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(deserialize_with = "parse_one_line")]
     server: String,
     /// 0 selects 587, 465 or 25, depending on `security`.
@@ -87,10 +87,6 @@ struct MailChat {
 }
 
 impl Receiver for MailRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         let mut found = check_user_and_password(&self.user, &self.password);
         if self.security == MailSecurity::None && !self.user.is_empty() {

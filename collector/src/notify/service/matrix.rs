@@ -28,7 +28,7 @@ const LINES_BYTES: usize = 4_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct MatrixRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(deserialize_with = "parse_web_address")]
     homeserver: String,
     token: Secret,
@@ -46,22 +46,15 @@ fn parse_room_id<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error
 
 #[derive(Debug)]
 struct Matrix {
-    homeserver: String,
+    row: MatrixRow,
     token: SecretText,
-    room_id: String,
 }
 
 impl Receiver for MatrixRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
-        Ok(Box::new(Matrix {
-            homeserver: self.homeserver.clone(),
-            token: self.token.reveal(&self.name, "token")?,
-            room_id: self.room_id.clone(),
-        }))
+        let token = self.token.reveal(&self.name, "token")?;
+        let row = self.clone();
+        Ok(Box::new(Matrix { row, token }))
     }
 }
 
@@ -92,8 +85,8 @@ impl Chat for Matrix {
 
         let url = format!(
             "{}/_matrix/client/v3/rooms/{}/send/m.room.message/{}",
-            self.homeserver,
-            encode_path_segment(&self.room_id),
+            self.row.homeserver,
+            encode_path_segment(&self.row.room_id),
             encode_path_segment(sending.key),
         );
         Some(json_request(

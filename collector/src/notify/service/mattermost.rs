@@ -27,7 +27,7 @@ const LINES_CHARS: usize = 8_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct MattermostRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     /// The URL of an incoming webhook.
     #[serde(default)]
     url: Secret,
@@ -51,10 +51,6 @@ enum Mattermost {
 }
 
 impl Receiver for MattermostRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         let with_token = [("server", &*self.server), ("channel_id", &self.channel_id)];
         check_url_or_token(&self.url, &self.token, &with_token)

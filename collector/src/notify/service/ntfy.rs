@@ -24,7 +24,7 @@ const LINES_BYTES: usize = 1_500;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct NtfyRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     #[serde(default = "default_server", deserialize_with = "parse_web_address")]
     server: String,
     /// A secret, because anyone who knows the topic can read it.
@@ -46,10 +46,6 @@ struct Ntfy {
 }
 
 impl Receiver for NtfyRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let topic = self.topic.reveal(&self.name, "topic")?;
         let is_topic = topic.get().len() <= 64

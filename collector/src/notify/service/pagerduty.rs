@@ -29,7 +29,7 @@ const WORD_BYTES: usize = 512;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct PagerDutyRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     routing_key: Secret,
     /// For accounts in Europe, `https://events.eu.pagerduty.com`.
     #[serde(default = "default_api", deserialize_with = "parse_web_address")]
@@ -47,10 +47,6 @@ struct PagerDuty {
 }
 
 impl Receiver for PagerDutyRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(PagerDuty {
             api: self.api.clone(),

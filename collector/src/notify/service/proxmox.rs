@@ -30,7 +30,7 @@ const AFTER_FAILURE: Duration = Duration::from_secs(15);
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct ProxmoxRow {
     #[serde(default = "default_name", deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
 }
 
 fn default_name() -> String {
@@ -38,19 +38,12 @@ fn default_name() -> String {
 }
 
 impl Receiver for ProxmoxRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
-        Ok(Box::new(Proxmox))
+        Ok(Box::new(self.clone()))
     }
 }
 
-#[derive(Debug)]
-struct Proxmox;
-
-impl Chat for Proxmox {
+impl Chat for ProxmoxRow {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
         if !is_worth_posting(message) {
@@ -112,8 +105,14 @@ mod tests {
     use super::*;
     use crate::notify::testing::{Try, is_later, message, sending};
 
+    fn proxmox() -> ProxmoxRow {
+        ProxmoxRow {
+            name: default_name(),
+        }
+    }
+
     fn call(message: &Message) -> NodeCall {
-        let Some(ChatRequest::Node(call)) = Proxmox.request(&sending(message, None)) else {
+        let Some(ChatRequest::Node(call)) = proxmox().request(&sending(message, None)) else {
             panic!("{message:?}");
         };
         call
@@ -153,11 +152,11 @@ mod tests {
             ..ChatAnswer::default()
         };
         let mut message = message(MessageKind::Opened);
-        let outcome = Proxmox.read(&sending(&message, None), &answer);
+        let outcome = proxmox().read(&sending(&message, None), &answer);
         assert!(matches!(outcome, DeliveryOutcome::Refused { .. }));
 
         message.cluster_id = "c".to_owned();
-        let outcome = Proxmox.read(&sending(&message, None), &answer);
+        let outcome = proxmox().read(&sending(&message, None), &answer);
         assert_eq!(outcome, DeliveryOutcome::Delivered { receipt: None });
     }
 

@@ -46,7 +46,7 @@ const MARKUP: Format = Format {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct RocketChatRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     /// The URL of an incoming webhook.
     #[serde(default)]
     url: Secret,
@@ -73,10 +73,6 @@ enum RocketChat {
 }
 
 impl Receiver for RocketChatRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         let with_token = [
             ("user_id", &*self.user_id),

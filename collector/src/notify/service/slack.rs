@@ -49,7 +49,7 @@ const PLAIN_TEXT: Format = Format {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct SlackRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     /// The URL of an incoming webhook.
     #[serde(default)]
     url: Secret,
@@ -77,10 +77,6 @@ enum Slack {
 }
 
 impl Receiver for SlackRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         let mut found = check_url_or_token(&self.url, &self.token, &[("channel", &self.channel)]);
         if self.url.is_set() && !self.channel.is_empty() {

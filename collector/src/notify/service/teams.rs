@@ -26,7 +26,7 @@ const LINES_BYTES: usize = 8_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct TeamsRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     url: Secret,
 }
 
@@ -36,10 +36,6 @@ struct Teams {
 }
 
 impl Receiver for TeamsRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let url = SecretUrl::reveal(&self.url, &self.name)?;
         Ok(Box::new(Teams { url }))

@@ -27,7 +27,7 @@ const LINES_CHARS: usize = 3_000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct TelegramRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     token: Secret,
     /// A number, or `@channel`.
     #[serde(deserialize_with = "parse_one_line")]
@@ -45,17 +45,11 @@ fn default_api() -> String {
 
 #[derive(Debug)]
 struct Telegram {
-    api: String,
+    row: TelegramRow,
     token: SecretText,
-    chat_id: String,
-    topic_id: Option<u32>,
 }
 
 impl Receiver for TelegramRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let token = self.token.reveal(&self.name, "token")?;
         let is_token = token
@@ -66,12 +60,8 @@ impl Receiver for TelegramRow {
             let why = "is not a bot token, which looks like 123456:AbC-dEf";
             return Err(SecretError::wrong(&self.name, "token", why));
         }
-        Ok(Box::new(Telegram {
-            api: self.api.clone(),
-            token,
-            chat_id: self.chat_id.clone(),
-            topic_id: (self.topic_id > 0).then_some(self.topic_id),
-        }))
+        let row = self.clone();
+        Ok(Box::new(Telegram { row, token }))
     }
 }
 
@@ -79,7 +69,7 @@ impl Chat for Telegram {
     /// Builds the request that sends a message, or edits the problem's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut payload = json!({
-            "chat_id": self.chat_id,
+            "chat_id": self.row.chat_id,
             "text": message_html(sending),
             "parse_mode": "HTML",
             "link_preview_options": {"is_disabled": true},
@@ -90,7 +80,7 @@ impl Chat for Telegram {
                 "editMessageText"
             }
             SendMode::New => {
-                if let Some(topic) = self.topic_id {
+                if let topic @ 1.. = self.row.topic_id {
                     set_field(&mut payload, "message_thread_id", json!(topic));
                 }
                 if let Some(first) = sending.first {
@@ -104,7 +94,7 @@ impl Chat for Telegram {
             }
         };
 
-        let url = format!("{}/bot{}/{method}", self.api, self.token.get());
+        let url = format!("{}/bot{}/{method}", self.row.api, self.token.get());
         Some(json_request("POST", url, Vec::new(), &payload))
     }
 

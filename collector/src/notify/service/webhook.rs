@@ -25,7 +25,7 @@ const JSON: &str = "application/json; charset=utf-8";
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct WebhookRow {
     #[serde(deserialize_with = "parse_name")]
-    name: String,
+    pub(crate) name: String,
     url: Secret,
     /// The signing key. If unset, requests are not signed.
     #[serde(default)]
@@ -66,10 +66,6 @@ struct Webhook {
 }
 
 impl Receiver for WebhookRow {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
     fn conflicts(&self) -> Vec<KeyError> {
         if self.template.is_none() && self.content_type != JSON {
             let why = "needs `template`: set that, or remove this key";
