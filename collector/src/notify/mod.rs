@@ -193,6 +193,17 @@ pub(crate) struct ChatAnswer {
     pub(crate) body: String,
 }
 
+impl ChatAnswer {
+    /// An answer without headers.
+    pub(crate) fn new(status: u16, body: impl Into<String>) -> Self {
+        Self {
+            status,
+            headers: BTreeMap::new(),
+            body: body.into(),
+        }
+    }
+}
+
 /// The result of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DeliveryOutcome {
@@ -265,9 +276,7 @@ pub(crate) fn outcome_by_status(answer: &ChatAnswer) -> DeliveryOutcome {
     match answer.status {
         200..=299 => DeliveryOutcome::Delivered { receipt: None },
         // The message itself is invalid or too long.
-        400 | 411 | 413 | 414 | 415 | 422 | 431 => DeliveryOutcome::Refused {
-            why: response_summary(answer),
-        },
+        400 | 411 | 413 | 414 | 415 | 422 | 431 => refused(answer),
         // The service is busy, or a person must fix a key, URL or channel. The message is not at
         // fault.
         _ => retry_later(answer),
@@ -276,8 +285,19 @@ pub(crate) fn outcome_by_status(answer: &ChatAnswer) -> DeliveryOutcome {
 
 /// Builds the outcome that retries the message, after the service's `Retry-After` if it sent one.
 pub(crate) fn retry_later(answer: &ChatAnswer) -> DeliveryOutcome {
+    retry_after(answer, None)
+}
+
+/// Like [`retry_later`], for a service that has its own way to ask for a `delay`.
+pub(crate) fn retry_after(answer: &ChatAnswer, delay: Option<Duration>) -> DeliveryOutcome {
     DeliveryOutcome::Later {
-        after: parse_retry_after(answer),
+        after: delay.or_else(|| parse_retry_after(answer)),
+        why: response_summary(answer),
+    }
+}
+
+pub(crate) fn refused(answer: &ChatAnswer) -> DeliveryOutcome {
+    DeliveryOutcome::Refused {
         why: response_summary(answer),
     }
 }

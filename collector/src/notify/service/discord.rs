@@ -18,7 +18,7 @@ use crate::notify::parts::{
 };
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    outcome_by_status, response_summary, retry_later,
+    outcome_by_status, retry_after, retry_later,
 };
 
 const CONTENT_CHARS: usize = 1_900;
@@ -92,13 +92,7 @@ impl Chat for Discord {
             }
             404 if code == Some(UNKNOWN_MESSAGE) => DeliveryOutcome::FirstIsGone,
             400 if code.is_some_and(|code| THREAD_ERRORS.contains(&code)) => retry_later(answer),
-            429 => match rate_limit_delay(answer, &reply) {
-                Some(after) => DeliveryOutcome::Later {
-                    after: Some(after),
-                    why: response_summary(answer),
-                },
-                None => retry_later(answer),
-            },
+            429 => retry_after(answer, rate_limit_delay(answer, &reply)),
             _ => outcome_by_status(answer),
         }
     }

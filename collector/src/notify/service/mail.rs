@@ -9,6 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
+use proto::hex::to_hex;
+use proto::token::fingerprint;
 
 use serde::{Deserialize, Deserializer};
 
@@ -20,7 +22,7 @@ use crate::notify::parts::{
 use crate::notify::setting::{KeyError, must_be, parse_text};
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, Mail, MailSecurity, MailServer,
-    OutgoingMessage, Receiver, Secret, SecretError, response_summary, retry_later,
+    OutgoingMessage, Receiver, Secret, SecretError, refused, retry_after, retry_later,
 };
 
 /// The delay after a failed login, because mail servers lock accounts after many failures. A reload
@@ -145,13 +147,8 @@ impl Chat for MailChat {
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
             200..=299 => DeliveryOutcome::Delivered { receipt: None },
-            530 | 534 | 535 | 538 => DeliveryOutcome::Later {
-                after: Some(AFTER_FAILED_LOGIN),
-                why: response_summary(answer),
-            },
-            500..=599 => DeliveryOutcome::Refused {
-                why: response_summary(answer),
-            },
+            530 | 534 | 535 | 538 => retry_after(answer, Some(AFTER_FAILED_LOGIN)),
+            500..=599 => refused(answer),
             _ => retry_later(answer),
         }
     }
@@ -229,9 +226,7 @@ fn mime_safe_key(key: &str) -> String {
         return key.to_owned();
     }
 
-    let digest = ring::digest::digest(&ring::digest::SHA256, key.as_bytes());
-    let bytes = digest.as_ref().iter().take(20);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    to_hex(&fingerprint(key.as_bytes())[..20])
 }
 
 fn plain_body(sending: &OutgoingMessage<'_>) -> String {

@@ -17,7 +17,7 @@ use crate::notify::parts::{
 use crate::notify::setting::parse_text;
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, response_summary, retry_later,
+    SecretText, outcome_by_status, retry_after, retry_later,
 };
 
 /// The size limit of the headline. It is low because an edit contains the text twice, and JSON
@@ -108,13 +108,10 @@ impl Chat for Matrix {
                 sending,
                 json_at(&reply, "/event_id").as_str().map(str::to_owned),
             ),
-            (_, "M_LIMIT_EXCEEDED") => match json_at(&reply, "/retry_after_ms").as_u64() {
-                Some(ms) => DeliveryOutcome::Later {
-                    after: Some(std::time::Duration::from_millis(ms)),
-                    why: response_summary(answer),
-                },
-                None => retry_later(answer),
-            },
+            (_, "M_LIMIT_EXCEEDED") => {
+                let delay_ms = json_at(&reply, "/retry_after_ms").as_u64();
+                retry_after(answer, delay_ms.map(std::time::Duration::from_millis))
+            }
             // Synapse returns this error for an unknown event.
             (400, "M_UNKNOWN") if sending.first.is_some() => DeliveryOutcome::FirstIsGone,
             // A problem with the room or the account, not with the message.

@@ -18,7 +18,7 @@ use crate::notify::parts::{
 use crate::notify::setting::KeyError;
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, response_summary, retry_later,
+    SecretText, refused, retry_later,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -160,9 +160,7 @@ impl Chat for RocketChat {
             200 if *json_at(&reply, "/success") == true => {
                 delivered_outcome(sending, ids.map(|(room, id)| format!("{room}/{id}")))
             }
-            _ if error.contains("error-message-size-exceeded") => DeliveryOutcome::Refused {
-                why: response_summary(answer),
-            },
+            _ if error.contains("error-message-size-exceeded") => refused(answer),
             // Rocket.Chat returns 400 for most errors, including wrong rooms and users. If the
             // first message is the cause, a new message succeeds. Otherwise the new message fails
             // in the same way.

@@ -22,7 +22,7 @@ use crate::notify::parts::{
 use crate::notify::setting::KeyError;
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, response_summary, retry_later,
+    SecretText, outcome_by_status, refused, retry_later,
 };
 
 const HEADER_CHARS: usize = 150;
@@ -178,9 +178,7 @@ impl Chat for Slack {
             | "too_many_attachments"
             | "invalid_arguments"
             | "invalid_json"
-            | "json_not_object" => DeliveryOutcome::Refused {
-                why: response_summary(answer),
-            },
+            | "json_not_object" => refused(answer),
             // A rate limit, a key or channel that a person must fix, a Slack outage, or an unknown
             // error.
             _ => retry_later(answer),

@@ -16,7 +16,7 @@ use crate::notify::parts::{
 };
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, response_summary, retry_later,
+    SecretText, refused, retry_after, retry_later,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -106,10 +106,7 @@ impl Chat for Telegram {
             return delivered_outcome(sending, id.map(|id| id.to_string()));
         }
         if let Some(after) = json_seconds(json_at(&reply, "/parameters/retry_after")) {
-            return DeliveryOutcome::Later {
-                after: Some(after),
-                why: response_summary(answer),
-            };
+            return retry_after(answer, Some(after));
         }
 
         let why = json_at(&reply, "/description")
@@ -130,9 +127,7 @@ impl Chat for Telegram {
                     || why.contains("text is empty")
                     || answer.status == 413 =>
             {
-                DeliveryOutcome::Refused {
-                    why: response_summary(answer),
-                }
+                refused(answer)
             }
             // A missing chat, a removed bot or a closed topic: a person must fix these.
             _ => retry_later(answer),

@@ -55,11 +55,7 @@ fn smtp_transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Execut
 
 fn answer_from_smtp_response(response: &Response) -> ChatAnswer {
     let lines: Vec<&str> = response.message().collect();
-    ChatAnswer {
-        status: response.code().into(),
-        body: lines.join("\n"),
-        ..ChatAnswer::default()
-    }
+    ChatAnswer::new(response.code().into(), lines.join("\n"))
 }
 
 /// Converts a negative SMTP reply to a response, and any other error to a message.
@@ -74,11 +70,6 @@ fn answer_from_smtp_error(error: &SmtpError) -> Result<ChatAnswer, String> {
         };
         return Err(with_causes(why, error));
     };
-    Ok(ChatAnswer {
-        status: code.into(),
-        body: std::error::Error::source(error)
-            .map(ToString::to_string)
-            .unwrap_or_default(),
-        ..ChatAnswer::default()
-    })
+    let reply = std::error::Error::source(error).map(ToString::to_string);
+    Ok(ChatAnswer::new(code.into(), reply.unwrap_or_default()))
 }

@@ -38,7 +38,7 @@ pub(super) async fn deliver(keepers: &Keepers, call: &NodeCall) -> Result<ChatAn
 
     // Another member has the cluster's agents, or no cluster has joined yet.
     if clusters.is_empty() {
-        return Ok(answer_with_status(
+        return Ok(ChatAnswer::new(
             UNWANTED,
             "no cluster reports to this collector",
         ));
@@ -67,11 +67,11 @@ async fn send_through_best_node(
                 if !why.is_empty() {
                     tracing::warn!(%node, "an alert missed a target of Proxmox VE: {why}");
                 }
-                return Ok(answer_with_status(DELIVERED, &why));
+                return Ok(ChatAnswer::new(DELIVERED, why));
             }
             Ok(NotificationOutcome::Unmatched) => {
                 let why = "no matcher in Datacenter → Notifications sends it to a target";
-                return Ok(answer_with_status(UNWANTED, why));
+                return Ok(ChatAnswer::new(UNWANTED, why));
             }
             Ok(NotificationOutcome::Unsupported) => {}
             Err(why) => {
@@ -84,12 +84,12 @@ async fn send_through_best_node(
     if !has_candidate {
         Err("no node answers, and only nodes can use Proxmox VE's notifications".to_owned())
     } else if errors.is_empty() {
-        Ok(answer_with_status(
+        Ok(ChatAnswer::new(
             UNWANTED,
             "the nodes need Proxmox VE 8.2.3 or newer",
         ))
     } else {
-        Ok(answer_with_status(FAILED, &errors.join("; ")))
+        Ok(ChatAnswer::new(FAILED, errors.join("; ")))
     }
 }
 
@@ -170,14 +170,6 @@ impl Candidates {
             }
         }
         self.without_pmxcfs.pop()
-    }
-}
-
-fn answer_with_status(status: u16, body: &str) -> ChatAnswer {
-    ChatAnswer {
-        status,
-        body: body.to_owned(),
-        ..ChatAnswer::default()
     }
 }
 

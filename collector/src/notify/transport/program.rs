@@ -75,13 +75,10 @@ pub(super) async fn deliver(
     output.truncate(MAX_OUTPUT_BYTES);
     // Report death by a signal as shells do.
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
-    Ok(ChatAnswer {
-        status: code
-            .and_then(|code| u16::try_from(code).ok())
-            .unwrap_or(u16::MAX),
-        body: String::from_utf8_lossy(&output).into_owned(),
-        ..ChatAnswer::default()
-    })
+    let status = code
+        .and_then(|code| u16::try_from(code).ok())
+        .unwrap_or(u16::MAX);
+    Ok(ChatAnswer::new(status, String::from_utf8_lossy(&output)))
 }
 
 /// Drives `reading` until `ending` completes, and for up to `OUTPUT_GRACE` after that.
