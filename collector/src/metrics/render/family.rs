@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write as _};
 
-use super::snapshot::MetricsSnapshot;
+use super::snapshot::{ClusterMetrics, MetricsSnapshot};
 
 pub(super) struct MetricFamily {
     /// The full name, including the unit and `_total`.
@@ -13,8 +13,15 @@ pub(super) struct MetricFamily {
     pub(super) labels: &'static [&'static str],
     /// A description of one line.
     pub(super) help: &'static str,
-    /// Adds the known values. An unknown value is omitted, never reported as 0.
-    pub(super) values: fn(&MetricsSnapshot, &mut MetricLines<'_>),
+    pub(super) values: Values,
+}
+
+/// Adds the known values of a family. An unknown value is omitted, never reported as 0.
+pub(super) enum Values {
+    Collector(fn(&MetricsSnapshot, &mut MetricLines<'_>)),
+    /// Runs for each cluster. Its lines also get the cluster's name and its id, because clusters can
+    /// share a name.
+    Cluster(fn(&ClusterMetrics, &mut MetricLines<'_>)),
 }
 
 impl MetricFamily {
@@ -25,13 +32,33 @@ impl MetricFamily {
         } = self;
         // Writing to a `String` cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
-        (self.values)(snapshot, &mut MetricLines { family: self, text });
+
+        let mut lines = MetricLines {
+            family: self,
+            common: Vec::new(),
+            text,
+        };
+        match self.values {
+            Values::Collector(add) => add(snapshot, &mut lines),
+            Values::Cluster(add) => {
+                for cluster in &snapshot.clusters {
+                    let (name, id) = (&cluster.view.name, cluster.view.cluster.as_str());
+                    lines.common = vec![
+                        format_label("cluster", name),
+                        format_label("cluster_id", id),
+                    ];
+                    add(cluster, &mut lines);
+                }
+            }
+        }
     }
 }
 
 /// Writes the values of one family.
 pub(super) struct MetricLines<'a> {
     family: &'static MetricFamily,
+    /// The formatted labels that come before the family's own.
+    common: Vec<String>,
     text: &'a mut String,
 }
 
@@ -39,15 +66,21 @@ impl MetricLines<'_> {
     /// Adds a sample. `labels` has a value for each label of the family, in order.
     pub(super) fn add(&mut self, labels: &[&str], value: impl Display) {
         debug_assert_eq!(labels.len(), self.family.labels.len());
-        let named = self.family.labels.iter().zip(labels);
-        let named: Vec<String> = named
-            .map(|(name, value)| format_label(name, value))
-            .collect();
+        let mut named = self.common.clone();
+        for (name, value) in self.family.labels.iter().zip(labels) {
+            named.push(format_label(name, value));
+        }
         let labels = match named.as_slice() {
             [] => String::new(),
             named => format!("{{{}}}", named.join(",")),
         };
         let _ = writeln!(self.text, "{}{labels} {value}", self.family.name);
+    }
+
+    pub(super) fn add_if_known(&mut self, labels: &[&str], value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.add(labels, value);
+        }
     }
 }
 

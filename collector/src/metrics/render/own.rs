@@ -16,9 +16,7 @@ pub(super) fn write_ledger_writable(snapshot: &MetricsSnapshot, lines: &mut Metr
 }
 
 pub(super) fn write_ledger_bytes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    if let Some(bytes) = snapshot.ledger_bytes {
-        lines.add(&[], bytes);
-    }
+    lines.add_if_known(&[], snapshot.ledger_bytes);
 }
 
 pub(super) fn write_connection_count(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
