@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::Form;
-use axum::extract::{Path, Query, State};
+use axum::extract::{FromRequest, Path, Query, Request};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use jiff::{SignedDuration, Timestamp};
 use proto::v1;
@@ -43,24 +43,24 @@ pub(super) struct ClusterQuery {
 }
 
 /// A form submission with a verified CSRF token.
-struct Submission<'a> {
-    server: &'a WebServer,
+pub(super) struct Submission {
+    server: Arc<WebServer>,
     visitor: Visitor,
     maker: PageMaker,
     form: OperatorForm,
 }
 
-impl<'a> Submission<'a> {
+impl FromRequest<Arc<WebServer>> for Submission {
+    type Rejection = Response;
+
     /// Checks the CSRF token and the cluster. The error is the page that shows the refusal.
-    async fn verify(
-        server: &'a WebServer,
-        visitor: Visitor,
-        query: &ClusterQuery,
-        form: OperatorForm,
-    ) -> Result<Self, Response> {
+    async fn from_request(request: Request, server: &Arc<WebServer>) -> Result<Self, Response> {
+        type Sent = (Visitor, Query<ClusterQuery>, Form<OperatorForm>);
+        let (visitor, Query(query), Form(form)) =
+            <Sent as FromRequest<_>>::from_request(request, server).await?;
         let maker = server.page_maker(&visitor.peer, &query.cluster).await;
         let submission = Self {
-            server,
+            server: Arc::clone(server),
             visitor,
             maker,
             form,
@@ -74,7 +74,9 @@ impl<'a> Submission<'a> {
             Err(status) => Err(submission.refusal_response(&status)),
         }
     }
+}
 
+impl Submission {
     fn refusal_response(&self, status: &Status) -> Response {
         let page = self.maker.finish_page(Err(status.clone()));
         self.server.page_response(&page, &self.visitor, "")
@@ -97,9 +99,9 @@ impl<'a> Submission<'a> {
     /// that it can be corrected.
     async fn maintenance_response(
         &self,
-        answer: Result<v1::MaintenanceResponse, Status>,
+        answer: Result<tonic::Response<v1::MaintenanceResponse>, Status>,
     ) -> Response {
-        let answer = match answer {
+        let answer = match answer.map(tonic::Response::into_inner) {
             Ok(answer) if answer.is_done() => {
                 return Redirect::to(&self.maker.links.maintenance()).into_response();
             }
@@ -118,8 +120,12 @@ impl<'a> Submission<'a> {
     }
 
     /// Redirects to the problem on success, or shows the error.
-    fn mute_response(&self, number: u64, answer: Result<v1::MuteResponse, Status>) -> Response {
-        match answer.map(|answer| answer.outcome.unwrap_or_default()) {
+    fn mute_response(
+        &self,
+        number: u64,
+        answer: Result<tonic::Response<v1::MuteResponse>, Status>,
+    ) -> Response {
+        match answer.map(|answer| answer.into_inner().outcome.unwrap_or_default()) {
             Ok(outcome) if outcome.is_done() => {
                 Redirect::to(&self.maker.links.problem(number)).into_response()
             }
@@ -129,16 +135,7 @@ impl<'a> Submission<'a> {
     }
 }
 
-pub(super) async fn begin_maintenance(
-    State(server): State<Arc<WebServer>>,
-    visitor: Visitor,
-    Query(query): Query<ClusterQuery>,
-    Form(form): Form<OperatorForm>,
-) -> Response {
-    let submission = match Submission::verify(&server, visitor, &query, form).await {
-        Ok(submission) => submission,
-        Err(refused) => return refused,
-    };
+pub(super) async fn begin_maintenance(submission: Submission) -> Response {
     let (node, switch) = submission.node_and_switch();
     let minutes = submission.form.minutes.parse().unwrap_or(0_u32);
     let request = v1::BeginRequest {
@@ -155,14 +152,12 @@ pub(super) async fn begin_maintenance(
         ..v1::BeginRequest::default()
     };
     let answer = submission.maker.services.checks().begin(request).await;
-    submission
-        .maintenance_response(answer.map(tonic::Response::into_inner))
-        .await
+    submission.maintenance_response(answer).await
 }
 
 /// Returns the confirmation that the user typed to force maintenance. If that is the switch's name,
 /// returns the switch's id instead, which the service expects.
-fn override_confirmation(submission: &Submission<'_>, switch: &str) -> String {
+fn override_confirmation(submission: &Submission, switch: &str) -> String {
     let typed = submission.form.r#override.trim();
     for target in submission.maker.take_down_targets() {
         if let TakeDownTarget::Switch { id, name } = target
@@ -175,16 +170,7 @@ fn override_confirmation(submission: &Submission<'_>, switch: &str) -> String {
     typed.to_owned()
 }
 
-pub(super) async fn end_maintenance(
-    State(server): State<Arc<WebServer>>,
-    visitor: Visitor,
-    Query(query): Query<ClusterQuery>,
-    Form(form): Form<OperatorForm>,
-) -> Response {
-    let submission = match Submission::verify(&server, visitor, &query, form).await {
-        Ok(submission) => submission,
-        Err(refused) => return refused,
-    };
+pub(super) async fn end_maintenance(submission: Submission) -> Response {
     let (node, switch) = submission.node_and_switch();
     let request = v1::EndRequest {
         cluster: submission.maker.cluster_id(),
@@ -193,43 +179,19 @@ pub(super) async fn end_maintenance(
         not_rebooted: !submission.form.not_rebooted.is_empty(),
     };
     let answer = submission.maker.services.checks().end(request).await;
-    submission
-        .maintenance_response(answer.map(tonic::Response::into_inner))
-        .await
+    submission.maintenance_response(answer).await
 }
 
-pub(super) async fn unmute(
-    State(server): State<Arc<WebServer>>,
-    visitor: Visitor,
-    Path(problem): Path<u64>,
-    Query(query): Query<ClusterQuery>,
-    Form(form): Form<OperatorForm>,
-) -> Response {
-    let submission = match Submission::verify(&server, visitor, &query, form).await {
-        Ok(submission) => submission,
-        Err(refused) => return refused,
-    };
-
+pub(super) async fn unmute(Path(problem): Path<u64>, submission: Submission) -> Response {
     let request = v1::UnmuteRequest {
         cluster: submission.maker.cluster_id(),
         problem,
     };
     let answer = submission.maker.services.alerts().unmute(request).await;
-    submission.mute_response(problem, answer.map(tonic::Response::into_inner))
+    submission.mute_response(problem, answer)
 }
 
-pub(super) async fn mute(
-    State(server): State<Arc<WebServer>>,
-    visitor: Visitor,
-    Path(problem): Path<u64>,
-    Query(query): Query<ClusterQuery>,
-    Form(form): Form<OperatorForm>,
-) -> Response {
-    let submission = match Submission::verify(&server, visitor, &query, form).await {
-        Ok(submission) => submission,
-        Err(refused) => return refused,
-    };
-
+pub(super) async fn mute(Path(problem): Path<u64>, submission: Submission) -> Response {
     let hours = submission.form.hours.parse().unwrap_or(0_u32);
     let until = Timestamp::now().saturating_add(SignedDuration::from_hours(hours.into()));
     let request = v1::MuteRequest {
@@ -243,5 +205,5 @@ pub(super) async fn mute(
         ),
     };
     let answer = submission.maker.services.alerts().mute(request).await;
-    submission.mute_response(problem, answer.map(tonic::Response::into_inner))
+    submission.mute_response(problem, answer)
 }
