@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use facts::name::NodeName;
 use facts::name::identity::Role;
 use facts::text::error_chain;
 use health::element::Element;
@@ -383,7 +382,7 @@ impl Checks for ChecksService {
         let judge = move || {
             let _permit = permit;
             let preview = Preview {
-                view: &keeper.view(),
+                view: keeper.view(),
                 now: keeper.now(),
                 fresh_answers,
                 why_not,

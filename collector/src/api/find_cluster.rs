@@ -15,7 +15,7 @@ pub(super) async fn single_keeper(
     caller: &AuthorizedCaller,
     wanted: &str,
 ) -> Result<Keeper, Status> {
-    let mut found = matching_keepers(keepers, caller, wanted).await;
+    let found = matching_keepers(keepers, caller, wanted).await;
     if store_status_or_redirect(keepers, caller, wanted, found.len())?
         .is_some_and(|store| !store.remote_clusters.is_empty())
     {
@@ -24,12 +24,12 @@ pub(super) async fn single_keeper(
         ));
     }
 
-    match (found.pop(), found.is_empty()) {
-        (Some(keeper), true) => Ok(keeper),
-        (Some(last), false) => Err(Status::failed_precondition(ambiguity_message(
-            &found, &last, wanted,
+    match found.as_slice() {
+        [only] => Ok(only.clone()),
+        [_, _, ..] => Err(Status::failed_precondition(ambiguity_message(
+            &found, wanted,
         ))),
-        (None, _) => Err(Status::not_found(format!(
+        [] => Err(Status::not_found(format!(
             "there is no cluster {wanted:?}, or you have no access to it"
         ))),
     }
@@ -97,9 +97,9 @@ fn is_visible_match(caller: &AuthorizedCaller, wanted: &str, id: &ClusterId, nam
 }
 
 /// Formats the error for an ambiguous cluster. It lists the name and id of each match.
-fn ambiguity_message(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
+fn ambiguity_message(found: &[Keeper], wanted: &str) -> String {
     let mut names = Vec::new();
-    for keeper in found.iter().chain([last]) {
+    for keeper in found {
         let view = keeper.view();
         names.push(format!("{} ({})", view.name, view.cluster));
     }

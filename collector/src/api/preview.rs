@@ -3,6 +3,8 @@
 //! They come from the same functions as those of `Checks.Check` for watching clients: none is stored,
 //! no login is tried, and Ceph's answers are those of [`super::ceph::shown`].
 
+use std::sync::Arc;
+
 use facts::name::NodeName;
 use health::element::Element;
 use judge::check::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
@@ -19,15 +21,15 @@ use crate::cluster::keeper::view::ClusterView;
 /// own maintenance blocks a reboot like anyone else's.
 const NOBODY: &str = "";
 
-pub(crate) struct Preview<'a> {
-    pub(crate) view: &'a ClusterView,
+pub(crate) struct Preview {
+    pub(crate) view: Arc<ClusterView>,
     pub(crate) now: Now,
     pub(crate) fresh_answers: FreshAnswers,
     /// Why this collector cannot decide. If it is set, every verdict is UNKNOWN.
     pub(crate) why_not: Option<Unavailable>,
 }
 
-impl Preview<'_> {
+impl Preview {
     pub(crate) fn reboot_previews(&self) -> v1::PreviewResponse {
         let mut nodes = Vec::new();
         for node in self.view.nodes.keys() {
@@ -74,7 +76,7 @@ impl Preview<'_> {
         let answers = self.fresh_answers.clone();
         let verdict = match &self.why_not {
             Some(why) => Verdict::unknown(&request, why.clone()),
-            None => basis(self.view, request, NOBODY, self.now, answers).judge(),
+            None => basis(&self.view, request, NOBODY, self.now, answers).judge(),
         };
 
         if lacks_only_ceph(&verdict) {

@@ -7,15 +7,12 @@ use facts::name::identity::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::{Config, WEB_PORT, is_open, parse_optional_address, wildcard_address};
-use crate::access::addresses::{BadAddress, HostAddress};
+use crate::access::addresses::HostAddress;
 use crate::access::identity::Identities;
 use crate::notify::Secret;
 use crate::notify::setting::{KeyError, parse_optional_path, parse_text};
 use crate::process::machine;
 use crate::web::{OidcSettings, PageSettings, ProxyLogin};
-
-/// The path prefix of the page.
-const BASE: &str = "/quorate";
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default)]
@@ -94,7 +91,6 @@ impl Config {
             listen,
             has_tls: self.web.tls,
             certificate: self.web.certificate.clone().zip(self.web.key.clone()),
-            base: BASE.to_owned(),
             url: self.alerts.page.clone(),
             addresses: HostAddress::parse_all(&texts)?,
             machine_hosts: machine::hosts(),

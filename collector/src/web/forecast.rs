@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::name::identity::ClusterId;
-use judge::check::{Unavailable, VALID_MS};
+use judge::check::VALID_MS;
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -24,9 +24,7 @@ use crate::api::node_questions;
 use crate::api::preview::Preview;
 use crate::api::query::run_blocking;
 use crate::api::what_if::risks;
-use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::registry::keepers::Keepers;
 
 /// The interval for recomputing the forecast if nothing changes.
@@ -51,7 +49,8 @@ const _: () = assert!(
 /// do.
 #[derive(Debug)]
 pub(super) struct VerdictForecast {
-    computed_at: Instant,
+    /// Also serves as the id of this snapshot.
+    pub(super) computed_at: Instant,
     take_downs: Vec<TakeDown>,
     /// The simulated effect of each single failure, or the reason why the simulation is not
     /// possible.
@@ -60,9 +59,23 @@ pub(super) struct VerdictForecast {
 }
 
 impl VerdictForecast {
-    /// Returns when this snapshot was computed. The time also serves as its id.
-    pub(super) fn computed_at(&self) -> Instant {
-        self.computed_at
+    /// Computes a forecast on a blocking thread. If that fails, the forecast is empty.
+    async fn compute(preview: Preview) -> Self {
+        let computed_at = Instant::now();
+        let forecast = run_blocking(move || {
+            Ok(Self {
+                computed_at,
+                take_downs: preview.take_downs(),
+                risks: risks(&preview.view, false, preview.now),
+                network: network(&preview.view, "", preview.now)?,
+            })
+        });
+        forecast.await.unwrap_or_else(|why| Self {
+            computed_at: Instant::now(),
+            take_downs: Vec::new(),
+            risks: Err(why),
+            network: v1::GetNetworkResponse::default(),
+        })
     }
 
     /// Returns, for each node and switch, whether it is safe to take down. If this snapshot is too
@@ -125,14 +138,12 @@ impl ForecastTask {
     /// recomputing after a change does not wait for them.
     async fn keep_asking_nodes(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
-            if let Ok(keeper) = self.checks.judging_keeper(&self.cluster).await {
-                let fresh_answers = node_questions::ask_for_preview(&keeper).await;
-                answers_sender.send_replace(Some(fresh_answers));
-            } else {
-                // This collector is not in charge of the cluster now, so nothing uses these empty
-                // answers.
-                answers_sender.send_replace(Some(FreshAnswers::default()));
-            }
+            let answers = match self.checks.judging_keeper(&self.cluster).await {
+                Ok(keeper) => node_questions::ask_for_preview(&keeper).await,
+                // This collector is not in charge of the cluster now, so nothing uses the answers.
+                Err(_) => FreshAnswers::default(),
+            };
+            answers_sender.send_replace(Some(answers));
             sleep(ASK_EVERY).await;
         }
     }
@@ -156,11 +167,13 @@ impl ForecastTask {
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
             let (started, version) = (Instant::now(), PageVersion::of(&view));
-            let answers = fresh_answers.borrow().clone().unwrap_or_default();
-
-            let forecast = self
-                .compute_forecast(keeper.now(), view, answers, why_not)
-                .await;
+            let preview = Preview {
+                view,
+                now: keeper.now(),
+                fresh_answers: fresh_answers.borrow().clone().unwrap_or_default(),
+                why_not,
+            };
+            let forecast = VerdictForecast::compute(preview).await;
             sender.send_replace(Some(Arc::new(forecast)));
 
             sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
@@ -168,45 +181,6 @@ impl ForecastTask {
             // Wait for a change or the next periodic update. Errors are ignored: the cluster's task
             // ends with the collector.
             let _ = timeout(RECOMPUTE_EVERY, changed).await;
-        }
-    }
-
-    /// Computes which nodes and switches are safe to take down. If `why_not` is set, this collector
-    /// cannot decide, and every verdict is UNKNOWN for that reason.
-    async fn compute_forecast(
-        &self,
-        now: Now,
-        view: Arc<ClusterView>,
-        fresh_answers: FreshAnswers,
-        why_not: Option<Unavailable>,
-    ) -> VerdictForecast {
-        let computed_at = Instant::now();
-        let forecast = run_blocking(move || {
-            let preview = Preview {
-                view: &view,
-                now,
-                fresh_answers,
-                why_not,
-            };
-            Ok(VerdictForecast {
-                computed_at,
-                take_downs: preview.take_downs(),
-                risks: risks(&view, false, now),
-                network: network(&view, "", now)?,
-            })
-        });
-        forecast.await.unwrap_or_else(VerdictForecast::unknown)
-    }
-}
-
-impl VerdictForecast {
-    /// Creates an empty forecast for a computation that failed.
-    fn unknown(why: Status) -> Self {
-        Self {
-            computed_at: Instant::now(),
-            take_downs: Vec::new(),
-            risks: Err(why),
-            network: v1::GetNetworkResponse::default(),
         }
     }
 }

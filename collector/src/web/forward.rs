@@ -22,6 +22,7 @@ use tower::ServiceExt as _;
 
 use super::forms::MAX_BODY_BYTES;
 use super::server::WebServer;
+use super::settings::BASE;
 use super::target::{Target, last_query_value, query_values};
 use crate::access::permission::peer::{Peer, UnauthenticatedClient};
 
@@ -107,7 +108,7 @@ pub(super) async fn forward_to_decider(
 impl WebServer {
     /// Authenticates a request as its handler will, and returns the cluster that it names.
     fn caller_and_cluster(&self, parts: &Parts) -> Option<(Peer, String)> {
-        let path = parts.uri.path().strip_prefix(&self.settings.base)?;
+        let path = parts.uri.path().strip_prefix(BASE)?;
         let query = parts.uri.query().unwrap_or_default();
         let of_page =
             |target: Target| Some((self.authenticate_visitor(parts)?.peer, target.cluster));

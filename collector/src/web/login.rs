@@ -26,6 +26,7 @@ use views::page::notice::LoginPage;
 use super::oidc::Provider;
 use super::password::PasswordForm;
 use super::server::WebServer;
+use super::settings::BASE;
 use super::target::Target;
 use super::visitor::{Origin, cookie_value};
 use crate::access::identity::IdentityError;
@@ -127,7 +128,7 @@ fn expired_link_page(server: &WebServer) -> Response {
 
 fn login_page(server: &WebServer, code: StatusCode, fields: LoginFields<'_>) -> Response {
     let links = Links {
-        base: server.settings.base.clone(),
+        base: BASE.to_owned(),
         cluster: String::new(),
     };
     let context = PageContext {
@@ -249,7 +250,7 @@ pub(super) fn redirect_with_session(
         page = wanted;
         cookies.push((SET_COOKIE, server.wanted_page_cookie("", 0, origin)));
     }
-    let address = format!("{}{page}", server.settings.base);
+    let address = format!("{BASE}{page}");
     (AppendHeaders(cookies), Redirect::to(&address)).into_response()
 }
 
@@ -266,7 +267,7 @@ pub(super) async fn log_out(
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
     let cookie = server.session_cookie("", 0, origin);
-    let login = format!("{}/login", server.settings.base);
+    let login = format!("{BASE}/login");
     ([(SET_COOKIE, cookie)], Redirect::to(&login)).into_response()
 }
 
@@ -342,8 +343,8 @@ impl WebServer {
     }
 
     fn wanted_page_cookie(&self, value: &str, lifetime_s: u64, origin: Origin) -> String {
-        let (name, base) = (format!("{}-page", self.cookie_name()), &self.settings.base);
-        origin.set_cookie_value(&name, value, lifetime_s, &format!("{base}/"))
+        let name = format!("{}-page", self.cookie_name());
+        origin.set_cookie_value(&name, value, lifetime_s, &format!("{BASE}/"))
     }
 
     /// Returns the page in the cookie. Others can set cookies too, so it must be one of our own.
@@ -355,8 +356,6 @@ impl WebServer {
     }
 
     pub(super) fn session_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
-        let base = &self.settings.base;
-        let path = if base.is_empty() { "/" } else { base };
-        origin.set_cookie_value(&self.cookie_name(), secret, lifetime_s, path)
+        origin.set_cookie_value(&self.cookie_name(), secret, lifetime_s, BASE)
     }
 }

@@ -13,6 +13,7 @@ use super::forecast::VerdictForecast;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
+use super::settings::BASE;
 use crate::access::permission::peer::Peer;
 
 /// How long a single answer, such as one of the API, waits for the first computation of which nodes are safe to take down.
@@ -71,7 +72,7 @@ impl WebServer {
         PageMaker {
             services: self.services.for_peer(reader),
             links: Links {
-                base: self.settings.base.clone(),
+                base: BASE.to_owned(),
                 cluster: id_in_links,
             },
             can_act: reader.identity.role() == Role::Operator,

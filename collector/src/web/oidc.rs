@@ -25,6 +25,7 @@ use serde::Deserialize;
 
 use super::login::{login_error_page, logins_unavailable};
 use super::server::WebServer;
+use super::settings::BASE;
 use super::visitor::{Origin, cookie_value};
 use crate::access::identity::random;
 use crate::notify::SecretText;
@@ -154,7 +155,7 @@ impl WebServer {
     }
 
     fn login_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
-        let path = format!("{}/oidc", self.settings.base);
+        let path = format!("{BASE}/oidc");
         origin.set_cookie_value(&self.login_cookie_name(), secret, lifetime_s, &path)
     }
 }

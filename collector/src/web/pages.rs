@@ -279,10 +279,7 @@ impl PageMaker {
         failures: &[v1::Failure],
         cache: &mut PageCache,
     ) -> Result<v1::WhatIfResponse, Status> {
-        let computed_at = self
-            .forecast
-            .as_ref()
-            .map(|forecast| forecast.computed_at());
+        let computed_at = self.forecast.as_ref().map(|forecast| forecast.computed_at);
         if let Some(simulation) = &cache.simulation
             && Some(simulation.of_forecast) == computed_at
             && simulation.failures == failures

@@ -21,6 +21,7 @@ use views::html::region::PageContext;
 use super::clusters::redirect_to_first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
+use super::settings::BASE;
 use super::target::Target;
 use super::visitor::Visitor;
 use crate::access::permission::peer::Peer;
@@ -107,11 +108,10 @@ pub(super) async fn serve_page(
     uri: Uri,
     parts: Parts,
 ) -> Response {
-    let base = server.settings.base.as_str();
-    let path = uri.path().strip_prefix(base).unwrap_or_default();
+    let path = uri.path().strip_prefix(BASE).unwrap_or_default();
     if path.is_empty() {
         // Redirect to the base path, so that the bare host name works too.
-        return Redirect::to(&format!("{base}/")).into_response();
+        return Redirect::to(&format!("{BASE}/")).into_response();
     }
 
     let query = uri.query().unwrap_or_default();
@@ -145,7 +145,7 @@ pub(super) async fn serve_page(
         return redirect.into_response();
     }
 
-    let live = form_urlencoded::Serializer::new(format!("{}/live?", server.settings.base))
+    let live = form_urlencoded::Serializer::new(format!("{BASE}/live?"))
         .append_pair("page", &format!("{path}?{query}"))
         .finish();
     server.page_response(&page, &reader.visitor, &live)

@@ -10,10 +10,11 @@ use tower_http::compression::CompressionLayer;
 
 use super::browser_security::protect_browser;
 use super::server::WebServer;
+use super::settings::BASE;
 use super::{api, forms, forward, live, login, oidc, reader, search, settings_page};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
-    let at = |path: &str| format!("{}{path}", server.settings.base);
+    let at = |path: &str| format!("{BASE}{path}");
     Router::new()
         .route(&at("/live"), get(live::stream_page_updates))
         .route(

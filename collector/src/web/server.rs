@@ -1,8 +1,8 @@
 //! The web server's shared state.
 
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -60,7 +60,7 @@ impl WebServer {
             services,
             refusals: collector.refusals(),
             forecasts,
-            live_pages: SharedValues::default(),
+            live_pages: SharedValues::lingering(Duration::ZERO),
             page_quota: Quota::new(PAGES),
             forward_quota: Quota::new(FORWARDED),
             failed_logins: Mutex::new(RateLimit::new(MAX_FAILED_LOGINS)),

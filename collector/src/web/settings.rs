@@ -8,6 +8,9 @@ use super::oidc::OidcSettings;
 use crate::access::addresses::HostAddress;
 use crate::notify::SecretText;
 
+/// The prefix of every path.
+pub(super) const BASE: &str = "/quorate";
+
 /// The configuration of the page.
 #[derive(Debug, Clone)]
 pub(crate) struct PageSettings {
@@ -15,8 +18,6 @@ pub(crate) struct PageSettings {
     pub(crate) has_tls: bool,
     /// The paths of the configured TLS certificate and key, if any.
     pub(crate) certificate: Option<(PathBuf, PathBuf)>,
-    /// The prefix of every path, such as `/quorate`. Can be empty.
-    pub(crate) base: String,
     /// The public URL, or empty if none is configured.
     pub(crate) url: String,
     /// The collector's addresses.
@@ -68,7 +69,7 @@ impl PageSettings {
             }
             _ => self.listen.to_string(),
         };
-        format!("{scheme}://{host}{}", self.base)
+        format!("{scheme}://{host}{BASE}")
     }
 
     /// Whether `host` (`NAME:PORT` or `NAME`) refers to the collector. Unknown names are rejected
@@ -154,7 +155,6 @@ pub(super) mod tests {
             listen: listen.parse().unwrap(),
             has_tls: true,
             certificate: None,
-            base: "/quorate".to_owned(),
             url: url.to_owned(),
             addresses: vec![HostAddress::parse("pve-mon.lan:7460").unwrap()],
             machine_hosts: vec!["pve-mon".to_owned(), "[2001:db8::1]".to_owned()],

@@ -17,25 +17,14 @@ type Senders<K, T> = Arc<Mutex<BTreeMap<K, SharedSender<T>>>>;
 #[derive(Debug)]
 pub(super) struct SharedValues<K, T> {
     senders: Senders<K, T>,
-    linger: Option<Duration>,
+    linger: Duration,
 }
 
 impl<K, T> SharedValues<K, T> {
     /// Creates a map whose values are computed for this much longer after their last subscriber has left.
     pub(super) fn lingering(linger: Duration) -> Self {
-        Self {
-            linger: Some(linger),
-            ..Self::default()
-        }
-    }
-}
-
-impl<K, T> Default for SharedValues<K, T> {
-    fn default() -> Self {
-        Self {
-            senders: Arc::default(),
-            linger: None,
-        }
+        let senders = Arc::default();
+        Self { senders, linger }
     }
 }
 
@@ -80,14 +69,12 @@ async fn stop_when_unused<K: Ord, T>(
     key: K,
     sender: SharedSender<T>,
     mut working: tokio::task::JoinHandle<()>,
-    linger: Option<Duration>,
+    linger: Duration,
 ) {
     loop {
         let is_unused = async {
             sender.closed().await;
-            if let Some(linger) = linger {
-                sleep(linger).await;
-            }
+            sleep(linger).await;
         };
         let has_ended = tokio::select! {
             _ = &mut working => true,
@@ -116,7 +103,7 @@ mod tests {
 
     #[tokio::test]
     async fn value_is_computed_once_for_all_subscribers() {
-        let values = SharedValues::<&str, u32>::default();
+        let values = SharedValues::<&str, u32>::lingering(Duration::ZERO);
         let begun = Arc::new(AtomicU32::new(0));
         let subscribe = || {
             let begun = Arc::clone(&begun);
