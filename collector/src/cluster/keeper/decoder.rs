@@ -141,10 +141,23 @@ impl StreamDecoder {
         let decoded = match message.message {
             Some(Message::Hello(_)) => return Err(StreamRefusal::SecondHello),
             Some(Message::Report(report)) => {
-                DecodedMessage::Facts(self.decode_report(report, boottime_ms)?)
+                check_fact_count("report.facts", &report.facts)?;
+                self.has_report = true;
+                self.sizes.clear();
+                DecodedMessage::Facts(FactsMessage {
+                    is_whole: true,
+                    ..self.decode_facts(report.facts, boottime_ms)
+                })
             }
             Some(Message::Delta(delta)) => {
-                DecodedMessage::Facts(self.decode_delta(delta, boottime_ms)?)
+                check_fact_count("delta.facts", &delta.facts)?;
+                if !self.has_report {
+                    return Err(StreamRefusal::field("delta", "a report must come first"));
+                }
+                DecodedMessage::Facts(FactsMessage {
+                    only_measures: delta.only_measures,
+                    ..self.decode_facts(delta.facts, boottime_ms)
+                })
             }
             Some(Message::Heartbeat(heartbeat)) => {
                 DecodedMessage::Heartbeat(self.decode_heartbeat(&heartbeat)?)
@@ -170,59 +183,25 @@ impl StreamDecoder {
         })
     }
 
-    fn decode_report(
-        &mut self,
-        report: v1::Report,
-        sent_ms: u64,
-    ) -> Result<FactsMessage, StreamRefusal> {
-        check_fact_count("report.facts", &report.facts)?;
-        self.has_report = true;
-        self.sizes.clear();
-        let mut facts = FactsMessage {
-            is_whole: true,
-            ..FactsMessage::default()
-        };
-        for fact in report.facts {
-            self.add_fact(fact, sent_ms, &mut facts);
+    /// Decodes facts, and counts those that are of an unknown kind or too large.
+    fn decode_facts(&mut self, sent: Vec<v1::Fact>, sent_ms: u64) -> FactsMessage {
+        let mut facts = FactsMessage::default();
+        for wire in sent {
+            let Ok(family) = proto::fact::family(wire.family) else {
+                facts.unknown = facts.unknown.saturating_add(1);
+                continue;
+            };
+            let bytes = memory_bytes(&wire);
+            let decoded = match self.sizes.try_record(family, bytes) {
+                Ok(()) => self.parse_fact(family, wire, sent_ms, bytes),
+                Err(why) => {
+                    facts.too_large += 1;
+                    DecodedFact::too_large(family, why, wire.read_at_boottime_ms.min(sent_ms))
+                }
+            };
+            facts.facts.push(decoded);
         }
-        Ok(facts)
-    }
-
-    fn decode_delta(
-        &mut self,
-        delta: v1::Delta,
-        sent_ms: u64,
-    ) -> Result<FactsMessage, StreamRefusal> {
-        check_fact_count("delta.facts", &delta.facts)?;
-        if !self.has_report {
-            return Err(StreamRefusal::field("delta", "a report must come first"));
-        }
-
-        let mut facts = FactsMessage {
-            only_measures: delta.only_measures,
-            ..FactsMessage::default()
-        };
-        for fact in delta.facts {
-            self.add_fact(fact, sent_ms, &mut facts);
-        }
-        Ok(facts)
-    }
-
-    /// Decodes one fact into `facts`. One that is of an unknown kind or too large is counted.
-    fn add_fact(&mut self, wire: v1::Fact, sent_ms: u64, facts: &mut FactsMessage) {
-        let Ok(family) = proto::fact::family(wire.family) else {
-            facts.unknown = facts.unknown.saturating_add(1);
-            return;
-        };
-        let bytes = memory_bytes(&wire);
-        let decoded = match self.sizes.try_record(family, bytes) {
-            Ok(()) => self.parse_fact(family, wire, sent_ms, bytes),
-            Err(why) => {
-                facts.too_large += 1;
-                DecodedFact::too_large(family, why, wire.read_at_boottime_ms.min(sent_ms))
-            }
-        };
-        facts.facts.push(decoded);
+        facts
     }
 
     /// Parses a fact. An invalid one becomes a failed reading with the reason.

@@ -9,6 +9,7 @@ use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, HeldFact, RivalCollector};
 use jiff::Timestamp;
+use proto::fact::ReadFact;
 use serde::{Deserialize, Serialize};
 
 use proto::v1;
@@ -40,15 +41,6 @@ pub(super) struct OpenStream {
     pub(super) answered_ms: Option<u64>,
 }
 
-#[derive(Debug, Clone)]
-struct StoredFact {
-    fact: Arc<Fact>,
-    /// The node's uptime at the last reading. Later than the fact's own time if the value was
-    /// unchanged.
-    read_boottime_ms: u64,
-    bytes: usize,
-}
-
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct NodeState {
@@ -60,9 +52,10 @@ pub(super) struct NodeState {
     /// The cluster's name as this node's agent reports it.
     cluster_name: String,
     boot: Option<(String, BootClock)>,
-    /// A recording has these as the rules saw them.
+    /// Heartbeats advance the time of reading while a value is unchanged. A recording has the facts as
+    /// the rules saw them.
     #[serde(skip)]
-    facts: BTreeMap<Family, StoredFact>,
+    facts: BTreeMap<Family, DecodedFact>,
     /// A cache of `facts` for views, with the boot time that their ages are based on. `None` after
     /// a change.
     #[serde(skip)]
@@ -198,13 +191,7 @@ impl NodeState {
                 self.not_understood.insert(family);
             }
 
-            let read_boottime_ms = decoded.fact.read_at_boottime_ms;
-            let held = StoredFact {
-                fact: decoded.fact.fact,
-                read_boottime_ms,
-                bytes: decoded.bytes,
-            };
-            self.facts.insert(family, held);
+            self.facts.insert(family, decoded);
         }
         left_out
     }
@@ -217,9 +204,13 @@ impl NodeState {
 
         for (family, held) in facts {
             let since_boot_ms = held.read_at_ms.saturating_sub(clock.to_collector_ms(0));
-            let stored = StoredFact {
+            let fact = ReadFact {
                 fact: Arc::clone(&held.fact),
-                read_boottime_ms: since_boot_ms.try_into().unwrap_or_default(),
+                read_at_boottime_ms: since_boot_ms.try_into().unwrap_or_default(),
+            };
+            let stored = DecodedFact {
+                fact,
+                is_understood: !self.not_understood.contains(family),
                 bytes: 0,
             };
             self.facts.insert(*family, stored);
@@ -228,7 +219,7 @@ impl NodeState {
 
     /// Returns a crash of the node from just before this collector started.
     pub(super) fn unseen_crash(&self, name: &NodeName, now: Now) -> Option<LateLine> {
-        let fact = |family| Some(&*self.facts.get(&family)?.fact);
+        let fact = |family| Some(&*self.facts.get(&family)?.fact.fact);
         let (Fact::Power(power), Fact::Journal(journal)) =
             (fact(Family::Power)?, fact(Family::Journal)?)
         else {
@@ -263,7 +254,7 @@ impl NodeState {
         for (family, age_s) in &heartbeat.ages_s {
             if let Some(held) = self.facts.get_mut(family) {
                 let read = sent_boottime_ms.saturating_sub(u64::from(*age_s) * 1000);
-                held.read_boottime_ms = held.read_boottime_ms.max(read);
+                held.fact.read_at_boottime_ms = held.fact.read_at_boottime_ms.max(read);
                 self.published = None;
             }
         }
@@ -346,8 +337,8 @@ impl NodeState {
 
         let facts = self.facts.iter().map(|(family, stored)| {
             let held = HeldFact {
-                fact: Arc::clone(&stored.fact),
-                read_at_ms: booted_at_ms + stored.read_boottime_ms.cast_signed(),
+                fact: Arc::clone(&stored.fact.fact),
+                read_at_ms: booted_at_ms + stored.fact.read_at_boottime_ms.cast_signed(),
             };
             (*family, held)
         });
