@@ -183,9 +183,6 @@ impl KeeperState {
                 state.streams.insert(open.id, name.clone());
                 state.events.open_queue(open.id, &name, open.spool);
             }
-            state
-                .deciding
-                .record(&name, node.contests.clone(), &state.own);
             state.mark_changed(&name);
             state.nodes.insert(name, node);
         }

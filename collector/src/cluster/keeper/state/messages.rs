@@ -37,7 +37,11 @@ impl KeeperState {
         let was_contested = self.deciding.is_contested();
         let connected = &self.streams;
         let has_others = |node: &NodeName| connected.values().any(|other| other != node);
-        self.deciding.update(has_others, now);
+        let rivals = self
+            .nodes
+            .iter()
+            .filter_map(|(name, node)| Some((name, node.contests.as_ref()?)));
+        self.deciding.update(&rivals.collect(), has_others, now);
 
         let is_contested = self.deciding.is_contested();
         if is_contested == was_contested {

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use ::alerts::alert::{self, Policy};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
-use health::cluster::IdentityRecords;
 use proto::v1;
 use v1::collector_message::Message;
 
@@ -31,7 +30,7 @@ use super::rule_engine::RuleEngine;
 use super::view::{ClusterView, NodeView, TooLarge};
 use super::{CollectorRole, Now, SILENT_STREAM_ENDS_MS, STAND_IN_EPOCH, StreamId};
 use crate::cluster::declarations::Declarations;
-use crate::cluster::rival::Claim;
+use crate::cluster::rival::{Claim, is_rival_claim};
 use crate::store::ledger::Snapshot;
 pub use alerts::AlertAnswer;
 pub(crate) use input::{Entry, Input, Start};
@@ -149,7 +148,6 @@ impl KeeperState {
         node.is_revoked = true;
         node.contests = None;
         node.cloned_ms = None;
-        self.deciding.forget(name);
 
         if let Some(stream) = self.stream_id(name) {
             self.end_stream(stream, StreamRefusal::Revoked { node: name.clone() });
@@ -180,9 +178,8 @@ impl KeeperState {
             self.end_stream(older, StreamRefusal::Newer { node: name.clone() });
         }
 
-        self.deciding
-            .record(name, greeting.authority.clone(), &self.own);
-        let contests = self.deciding.rival_of(name).cloned();
+        let named = greeting.authority.clone();
+        let contests = named.filter(|named| is_rival_claim(&self.own.authority(), named));
         let kept = self.events.persisted_spool(name, greeting.spool);
         self.events.open_queue(stream, name, greeting.spool);
         let node = self.node_mut(name);
