@@ -8,7 +8,7 @@
 //! -u quorate-collector` would show "stream ended" without the node. A level prefix on each line
 //! (sd-daemon(3)) cannot carry fields.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -137,10 +137,7 @@ fn syslog_priority(level: Level) -> &'static str {
 }
 
 fn truncate_field(text: &str) -> &str {
-    let mut end = text.len().min(MAX_BYTES);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = text.floor_char_boundary(MAX_BYTES);
     text.get(..end).unwrap_or_default()
 }
 
@@ -171,9 +168,7 @@ impl Visit for JournalEntry {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let mut text = String::new();
-        let _ = write!(text, "{value:?}");
-        self.record_str(field, &text);
+        self.record_str(field, &format!("{value:?}"));
     }
 }
 

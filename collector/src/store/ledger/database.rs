@@ -15,7 +15,7 @@ use std::time::Duration;
 use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use health::trend::Minutes;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::append::append;
 use super::decision::{Decision, LedgerEvent, LedgerRecord, LedgerStep, Revision};
@@ -26,7 +26,7 @@ use super::retention::{
 };
 use super::sqlite_schema as schema;
 use super::trends::{self, StoredTrends, TrendRow};
-use super::writer::{Writer, WriterProgress};
+use super::writer::Writer;
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot};
 use crate::store::sql::engine::DatabaseEngine;
 use crate::store::sql::postgres::Postgres;
@@ -78,7 +78,7 @@ enum LedgerJob {
 pub struct SqlLedger {
     engine: Arc<DatabaseEngine>,
     jobs: mpsc::Sender<LedgerJob>,
-    work: WriterProgress,
+    work: watch::Receiver<Writer>,
     readers: Arc<Semaphore>,
 }
 
@@ -103,12 +103,12 @@ impl SqlLedger {
     fn start(engine: DatabaseEngine) -> Result<Self, LedgerError> {
         let engine = Arc::new(engine);
         let (jobs, waiting) = mpsc::channel(MAX_WAITING);
-        let work = WriterProgress::default();
+        let (progress, work) = watch::channel(Writer::Idle);
         std::thread::Builder::new()
             .name("ledger".to_owned())
             .spawn({
-                let (engine, work) = (Arc::clone(&engine), work.clone());
-                move || run_writer(&engine, waiting, &work)
+                let engine = Arc::clone(&engine);
+                move || run_writer(&engine, waiting, &progress)
             })
             .map_err(|source| LedgerError::Writer { source })?;
         Ok(Self {
@@ -124,7 +124,7 @@ impl SqlLedger {
         if self.jobs.is_closed() {
             Writer::Gone
         } else {
-            self.work.state()
+            *self.work.borrow()
         }
     }
 
@@ -346,10 +346,12 @@ impl Ledger for SqlLedger {
 fn run_writer(
     engine: &DatabaseEngine,
     mut waiting: mpsc::Receiver<LedgerJob>,
-    progress: &WriterProgress,
+    progress: &watch::Sender<Writer>,
 ) {
+    let mut begun = 0;
     while let Some(mut job) = waiting.blocking_recv() {
-        let _busy = progress.begin_job();
+        begun += 1;
+        progress.send_replace(Writer::Busy(begun));
 
         let mut together = Vec::new();
         loop {
@@ -369,6 +371,7 @@ fn run_writer(
         if !together.is_empty() {
             commit_appends(engine, together);
         }
+        progress.send_replace(Writer::Idle);
     }
 }
 
