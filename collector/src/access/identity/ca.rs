@@ -35,8 +35,8 @@ use crate::store::files;
 pub(crate) const DIR: &str = "ca";
 pub(super) const KEY: &str = "key.pem";
 const CERTIFICATE: &str = "certificate.pem";
-/// The length of a PEM line (RFC 7468).
-const PEM_LINE_CHARS: usize = 64;
+/// The bytes that make a PEM line of 64 characters (RFC 7468).
+const PEM_LINE_BYTES: usize = 48;
 /// The end of a certificate that does not expire: the year 9999.
 pub(super) const NEVER: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// The key types allowed for nodes.
@@ -67,6 +67,11 @@ pub enum CaError {
     },
     #[error("cannot use the collector's own key")]
     ServerKey(#[source] rustls::Error),
+}
+
+/// Returns the conversion of an error in signing `what`.
+pub(super) fn cannot_sign(what: &'static str) -> impl Fn(rcgen::Error) -> CaError + Copy {
+    move |source| CaError::Sign { what, source }
 }
 
 /// An invalid certificate signing request.
@@ -121,10 +126,7 @@ impl Ca {
         let dir = state_dir.join(DIR);
         super::create_private_dir(&dir)?;
 
-        let signing_failed = |source| CaError::Sign {
-            what: "the CA's certificate",
-            source,
-        };
+        let signing_failed = cannot_sign("the CA's certificate");
         let key = KeyPair::generate().map_err(signing_failed)?;
         let mut params = params_valid_until(NEVER);
         // Each CA has its own name, so that a certificate of an earlier one fails as an unknown issuer.
@@ -168,10 +170,7 @@ impl Ca {
         key: &impl PublicKeyData,
         not_after: Timestamp,
     ) -> Result<IssuedCertificate, IdentityError> {
-        let signing_failed = |source| CaError::Sign {
-            what: "a certificate",
-            source,
-        };
+        let signing_failed = cannot_sign("a certificate");
         let uri = identity.to_string().try_into().map_err(signing_failed)?;
 
         let mut params = params_valid_until(not_after);
@@ -185,10 +184,7 @@ impl Ca {
     ///
     /// The chain includes the CA, because nodes that are not enrolled know only its fingerprint.
     pub fn server(&self) -> Result<CertifiedKey, IdentityError> {
-        let signing_failed = |source| CaError::Sign {
-            what: "the collector's own certificate",
-            source,
-        };
+        let signing_failed = cannot_sign("the collector's own certificate");
         let key = KeyPair::generate().map_err(signing_failed)?;
         let mut params = params_valid_until(NEVER);
         let name = SERVER_NAME.try_into().map_err(signing_failed)?;
@@ -222,10 +218,7 @@ impl Ca {
         params.use_authority_key_identifier_extension = true;
 
         let certificate = params.signed_by(key, &self.issuer);
-        let certificate = certificate.map_err(|source| CaError::Sign {
-            what: "a certificate",
-            source,
-        })?;
+        let certificate = certificate.map_err(cannot_sign("a certificate"))?;
         Ok(IssuedCertificate {
             der: certificate.der().to_vec(),
             serial: to_hex(&serial),
@@ -286,15 +279,10 @@ pub(super) fn write_synced(path: &Path, text: &str, mode: u32) -> Result<(), CaE
 /// Encodes a certificate as PEM.
 pub fn pem(der: &[u8]) -> String {
     use base64::Engine as _;
-    let encoded = base64::engine::general_purpose::STANDARD.encode(der);
     let mut text = "-----BEGIN CERTIFICATE-----\n".to_owned();
-    let mut rest = encoded.as_str();
-    while !rest.is_empty() {
-        // Base64 is ASCII, so it can be split anywhere.
-        let (line, next) = rest.split_at(PEM_LINE_CHARS.min(rest.len()));
-        text.push_str(line);
+    for line in der.chunks(PEM_LINE_BYTES) {
+        base64::engine::general_purpose::STANDARD.encode_string(line, &mut text);
         text.push('\n');
-        rest = next;
     }
     text.push_str("-----END CERTIFICATE-----\n");
     text

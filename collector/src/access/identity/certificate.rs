@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
 
 use super::audit::AuditActor;
-use super::ca::NEVER;
+use super::ca::{NEVER, cannot_sign};
 use super::store::Change;
 use super::{DatabaseContext, Identities, IdentityError, password};
 use crate::store::sql::parameter::params;
@@ -73,10 +73,7 @@ impl Identities {
         identity: &Identity,
         now: Timestamp,
     ) -> Result<(IssuedCertificate, rcgen::KeyPair), IdentityError> {
-        let key = rcgen::KeyPair::generate().map_err(|source| super::ca::CaError::Sign {
-            what: "a new key",
-            source,
-        })?;
+        let key = rcgen::KeyPair::generate().map_err(cannot_sign("a new key"))?;
         let hash = fingerprint(rcgen::PublicKeyData::der_bytes(&key));
 
         let change = if self.overridden_by(identity)?.is_empty() {
@@ -251,15 +248,9 @@ fn parse_certificate(row: &SqlRow) -> Result<StoredCertificate, IdentityError> {
 }
 
 pub(super) fn parse_identity(text: String) -> Result<Identity, IdentityError> {
-    Identity::parse(&text).map_err(|_| IdentityError::Damaged {
-        what: "identity",
-        text,
-    })
+    Identity::parse(&text).map_err(|_| IdentityError::damaged("identity", text))
 }
 
 pub(super) fn parse_timestamp(unix_s: i64) -> Result<Timestamp, IdentityError> {
-    Timestamp::from_second(unix_s).map_err(|_| IdentityError::Damaged {
-        what: "time",
-        text: unix_s.to_string(),
-    })
+    Timestamp::from_second(unix_s).map_err(|_| IdentityError::damaged("time", unix_s.to_string()))
 }

@@ -109,8 +109,7 @@ fn is_bound(found: Option<(String, bool)>, name: &IdentityName) -> Result<bool, 
         Some((bound, true)) if bound == name.as_str() => Ok(true),
         Some((text, true)) => {
             let bound = IdentityName::new(&text);
-            let what = "user name";
-            let bound = bound.map_err(|_| IdentityError::Damaged { what, text })?;
+            let bound = bound.map_err(|_| IdentityError::damaged("user name", text))?;
             Err(BindingError::OtherAccount(bound))
         }
     }

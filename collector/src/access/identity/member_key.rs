@@ -10,7 +10,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::server::ParsedCertificate;
 
-use super::ca::CaError;
+use super::ca::{CaError, cannot_sign};
 use super::{Identities, IdentityError};
 
 /// The PKCS #8 encoding of an Ed25519 key, up to its 32 bytes (RFC 8410).
@@ -31,8 +31,7 @@ impl MemberKey {
         let key = PrivatePkcs8KeyDer::from([PKCS8_PREFIX, &seed].concat());
         let signed = KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ED25519)
             .and_then(|pair| CertificateParams::new([NAME.to_owned()])?.self_signed(&pair));
-        let what = "the members' certificate";
-        let signed = signed.map_err(|source| CaError::Sign { what, source })?;
+        let signed = signed.map_err(cannot_sign("the members' certificate"))?;
         let certificate = signed.der().clone();
         Ok(Self { certificate, key })
     }

@@ -110,6 +110,13 @@ pub enum IdentityError {
     MemberTls(#[from] proto::tls::TlsError),
 }
 
+impl IdentityError {
+    fn damaged(what: &'static str, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self::Damaged { what, text }
+    }
+}
+
 /// Adds the failed operation to a database error.
 trait DatabaseContext<T> {
     fn doing(self, doing: &'static str) -> Result<T, IdentityError>;

@@ -258,22 +258,13 @@ fn parse_enrolment_state(word: String) -> Result<EnrolmentState, IdentityError> 
     let known = EnrolmentState::ALL
         .into_iter()
         .find(|known| known.as_str() == word);
-    known.ok_or(IdentityError::Damaged {
-        what: "standing of a node",
-        text: word,
-    })
+    known.ok_or(IdentityError::damaged("standing of a node", word))
 }
 
 pub(super) fn parse_node_name(text: String) -> Result<NodeName, IdentityError> {
-    NodeName::new(text.clone()).map_err(|_| IdentityError::Damaged {
-        what: "name of a node",
-        text,
-    })
+    NodeName::new(text.clone()).map_err(|_| IdentityError::damaged("name of a node", text))
 }
 
 pub(super) fn parse_cluster_id(text: String) -> Result<ClusterId, IdentityError> {
-    ClusterId::new(text.clone()).map_err(|_| IdentityError::Damaged {
-        what: "id of a cluster",
-        text,
-    })
+    ClusterId::new(text.clone()).map_err(|_| IdentityError::damaged("id of a cluster", text))
 }
