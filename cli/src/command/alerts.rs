@@ -1,6 +1,7 @@
 //! `quorate alerts`: shows, tests, adds and removes the receivers of alerts.
 
 use std::io;
+use std::net::UdpSocket;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
@@ -9,6 +10,7 @@ use facts::text::error_chain;
 use proto::v1;
 use views::layout::alerting;
 
+use crate::client::own_node::is_root;
 use crate::client::{Client, ClientArgs, ClientError, DeliveryClient};
 use crate::render::answer::OutputArgs;
 use crate::render::grid::{self, Cell, GridColumn};
@@ -87,6 +89,10 @@ enum AlertsError {
         "only root on the collector's machine can change receivers: run `{command}`. For the collector on this machine, run `quorate-collector {verb} receiver` as root"
     )]
     OtherCollector { command: String, verb: String },
+    #[error(
+        "only root can change receivers, because they can run programs here. Run `quorate alerts {0}` as root, without --identity or --collector"
+    )]
+    NotRoot(String),
     #[error("a node cannot send test alerts. Use Settings on the page, or run `{0}`")]
     NotOperator(String),
     #[error("cannot run quorate-collector")]
@@ -183,7 +189,8 @@ fn send_tests(
 ) -> Result<Vec<v1::ReceiverTest>, AlertsError> {
     let client = Client::new(client_args)?;
     if client.is_via_agent() {
-        return Err(AlertsError::NotOperator(ssh_command(client_args, "test")));
+        let command = ssh_command(collector_host(client_args).as_deref(), "test");
+        return Err(AlertsError::NotOperator(command));
     }
     let test = |name: &str| {
         let name = name.to_owned();
@@ -244,37 +251,43 @@ fn exec_collector(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
 
 /// Returns the error that says where to run this command instead.
 fn not_on_collector_error(args: &Args, verb: &str) -> AlertsError {
-    let mut command = ssh_command(&args.client_args, verb);
+    let host = collector_host(&args.client_args);
+    let mut command = ssh_command(host.as_deref(), verb);
     // The words of `add` can be secret, and it asks for them.
     if let Some(Action::Remove { .. }) = args.action {
         command += " NAME";
     }
 
-    // A node can host the collector of another cluster.
-    if is_collector_installed() {
-        let verb = verb.to_owned();
-        return AlertsError::OtherCollector { command, verb };
+    if !is_collector_installed() {
+        return AlertsError::NotOnCollector(command);
     }
-    AlertsError::NotOnCollector(command)
+
+    // A node can host the collector of another cluster. Only a machine's own address can be bound.
+    let verb = verb.to_owned();
+    match host {
+        Some(host) if UdpSocket::bind((host.as_str(), 0)).is_ok() => AlertsError::NotRoot(verb),
+        None if !is_root() => AlertsError::NotRoot(verb),
+        _ => AlertsError::OtherCollector { command, verb },
+    }
 }
 
 fn is_collector_installed() -> bool {
     std::env::current_exe().is_ok_and(|own| own.with_file_name("quorate-collector").is_file())
 }
 
-/// Returns the command that does the same on the collector's machine.
-fn ssh_command(client_args: &ClientArgs, verb: &str) -> String {
+/// Returns the host of the collector that answers, if any does.
+fn collector_host(client_args: &ClientArgs) -> Option<String> {
     let request = v1::GetStatusRequest::default();
     let status = Client::new(client_args).and_then(|client| client.get_status(&request));
-    let address = status
-        .ok()
-        .and_then(|status| status.address)
-        .unwrap_or_default();
-    let host = match address.rsplit_once(':') {
-        Some((host, _)) => host.trim_matches(['[', ']']),
-        None => "COLLECTOR",
-    };
-    shell!("ssh -t {} quorate alerts {}", format!("root@{host}"), verb).to_string()
+    let address = status.ok()?.address?;
+    let (host, _) = address.rsplit_once(':')?;
+    Some(host.trim_matches(['[', ']']).to_owned())
+}
+
+/// Returns the command that does the same on the collector's machine.
+fn ssh_command(host: Option<&str>, verb: &str) -> String {
+    let login = format!("root@{}", host.unwrap_or("COLLECTOR"));
+    shell!("ssh -t {} quorate alerts {}", login, verb).to_string()
 }
 
 #[cfg(test)]
