@@ -331,8 +331,7 @@ impl EventListing {
 
     /// Sends one page of events and returns their number.
     async fn send_page(&mut self) -> Result<usize, Status> {
-        let found = self.ledger.events(&self.wanted).await;
-        let found = found.map_err(|error| Status::unavailable(error.to_string()))?;
+        let found = self.ledger.events(&self.wanted).await?;
         let count = found.len();
         for kept in found {
             self.wanted.after = kept.place;

@@ -1,12 +1,11 @@
 //! The running collector: its two gRPC listeners and the tasks that manage them.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use anyhow::{Context as _, Result, bail};
 use facts::text::error_chain;
-use proto::tls::TlsError;
 use rustls::sign::SingleCertAndKey;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -16,8 +15,8 @@ use tonic::codegen::http::Response;
 use tonic::service::Routes;
 use tower::util::MapResponseLayer;
 
-use crate::access::addresses::{AgentAddresses, BadAddress, HostAddress};
-use crate::access::identity::{Identities, IdentityError};
+use crate::access::addresses::{AgentAddresses, HostAddress};
+use crate::access::identity::Identities;
 use crate::access::permission::auth_layer::AuthLayer;
 use crate::access::permission::peer::UnauthenticatedClient;
 use crate::access::permission::refusal::Refusals;
@@ -49,26 +48,6 @@ const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 10;
 
-#[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    #[error("cannot listen on {address} (`{key}` in the configuration)")]
-    Bind {
-        key: &'static str,
-        address: SocketAddr,
-        source: io::Error,
-    },
-    #[error("cannot set up the collector's TLS")]
-    Tls(#[from] TlsError),
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error("one of the collector's addresses is invalid")]
-    Address(#[from] BadAddress),
-    #[error("the listener for agents failed")]
-    Failed(#[source] tonic::transport::Error),
-    #[error("the listener stopped without an error; this is a bug, please report it")]
-    Ended,
-}
-
 /// The addresses to listen on, and the addresses to advertise to agents.
 #[derive(Debug, Clone)]
 pub struct Listen {
@@ -96,7 +75,7 @@ pub struct Collector {
 
 impl Collector {
     /// Binds the ports, so that errors appear before any client is served.
-    pub async fn bind(identities: Identities, listen: &Listen) -> Result<Self, ServeError> {
+    pub async fn bind(identities: Identities, listen: &Listen) -> Result<Self> {
         let (fleet, listener) = bind_port("listen", listen.fleet)?;
         // Bind and close again, to check that the port is available and to resolve port 0.
         let (enrolment, _) = bind_port("enrolment.listen", listen.enrolment)?;
@@ -105,7 +84,8 @@ impl Collector {
             [] => identities.addresses()?,
             configured => configured.to_vec(),
         };
-        let addresses = HostAddress::parse_all(&texts)?;
+        let addresses = HostAddress::parse_all(&texts)
+            .context("one of the collector's addresses is invalid")?;
 
         let identities = Arc::new(identities);
         let refusals = Arc::default();
@@ -180,9 +160,10 @@ impl Collector {
         routes: Routes,
         keepers: Arc<Keepers>,
         until: impl Future<Output = ()>,
-    ) -> Result<(), ServeError> {
-        let tls = with_certificates(&self.identities, Arc::clone(&self.own))?;
-        let enrolment_tls = for_unauthenticated(Arc::clone(&self.own))?;
+    ) -> Result<()> {
+        const NO_TLS: &str = "cannot set up the collector's TLS";
+        let tls = with_certificates(&self.identities, Arc::clone(&self.own)).context(NO_TLS)?;
+        let enrolment_tls = for_unauthenticated(Arc::clone(&self.own)).context(NO_TLS)?;
         let admission = PeerAdmission {
             identities: Arc::clone(&self.identities),
         };
@@ -223,25 +204,23 @@ impl Collector {
             refusals: self.refusals,
         };
         tokio::select! {
-            ended = fleet => ended.map_err(ServeError::Failed).and(Err(ServeError::Ended)),
-            failed = watch.run() => failed.map_err(ServeError::Identity).and(Err(ServeError::Ended)),
-            () = enrolment.run(opened) => Err(ServeError::Ended),
-            () = until => Ok(()),
+            ended = fleet => ended.context("the listener for agents failed")?,
+            failed = watch.run() => failed?,
+            () = enrolment.run(opened) => {}
+            () = until => return Ok(()),
         }
+        bail!("the listener stopped without an error; this is a bug, please report it")
     }
 }
 
 /// Returns the bound address and its listener. `key` is the address's key in the configuration.
-pub(crate) fn bind_port(
-    key: &'static str,
-    address: SocketAddr,
-) -> Result<(SocketAddr, TcpListener), ServeError> {
+pub(crate) fn bind_port(key: &str, address: SocketAddr) -> Result<(SocketAddr, TcpListener)> {
     let bound = listener::bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
-    bound.map_err(|source| ServeError::Bind {
-        key,
-        address,
-        source,
-    })
+    bound.with_context(|| cannot_listen(key, address))
+}
+
+pub(crate) fn cannot_listen(key: &str, address: SocketAddr) -> String {
+    format!("cannot listen on {address} (`{key}` in the configuration)")
 }
 
 /// Adds the members' addresses to a response, so that an operator's file can learn them.

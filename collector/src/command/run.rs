@@ -1,6 +1,5 @@
 //! `quorate-collector run`: runs the collector until it is signalled to stop.
 
-use std::future::pending;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::SocketAddr;
@@ -8,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -129,7 +127,7 @@ async fn run_collector(
     let member = ownership::run(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(configs));
     let ended: anyhow::Result<()> = tokio::select! {
-        ended = collector.serve(routes, Arc::clone(&keepers), stop) => ended.map_err(anyhow::Error::from),
+        ended = collector.serve(routes, Arc::clone(&keepers), stop) => ended,
         () = roster.run(changes) => bail!("the task that updates the node list stopped"),
         () = departures.run() => bail!("the task that finds removed nodes stopped"),
         _ = &mut delivery => bail!("alert delivery stopped"),
@@ -194,7 +192,7 @@ fn bind_http(listen: SocketAddr) -> Option<HttpListener> {
         Err(error) => {
             tracing::error!(
                 "health and metrics disabled: {}; choose another port in the configuration, or \"\" for none",
-                error_chain(&error)
+                error_chain(error.as_ref())
             );
             None
         }

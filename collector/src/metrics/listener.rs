@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::health;
 use super::render::{self, MetricSources, MetricsHandler};
 use crate::access::permission::refusal::{RefusalReason, Refusals};
-use crate::api::serve::{ServeError, bind_port};
+use crate::api::serve::bind_port;
 use crate::listen::accept::serve_plain;
 use crate::listen::connections::Connections;
 
@@ -39,7 +39,7 @@ pub(crate) struct HttpListener {
 
 impl HttpListener {
     /// Binds the address, so that errors show before serving starts.
-    pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
+    pub(crate) fn bind(address: SocketAddr) -> anyhow::Result<Self> {
         let (address, listener) = bind_port("http.listen", address)?;
         Ok(Self { listener, address })
     }

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use axum::Router;
 use axum::http::Request;
 use axum::response::Response;
@@ -31,7 +32,7 @@ use tower::ServiceExt as _;
 use super::plain_http::BrowserAdmission;
 use crate::access::permission::peer::UnauthenticatedClient;
 use crate::access::permission::refusal::{RefusalReason, Refusals};
-use crate::api::serve::{ServeError, bind_port};
+use crate::api::serve::{bind_port, cannot_listen};
 use crate::listen::accept::serve_plain;
 use crate::listen::connections::Connections;
 use crate::listen::listener::{self, Connection};
@@ -60,18 +61,14 @@ pub(crate) struct WebListener {
 
 impl WebListener {
     /// Binds the port, so that errors appear before any client is served.
-    pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
+    pub(crate) fn bind(address: SocketAddr) -> anyhow::Result<Self> {
         let key = "web.listen";
         let (address, listener) = bind_port(key, address)?;
 
         // Accepted connections inherit these options.
         setsockopt(&listener, sockopt::SndBuf, &SEND_BUFFER_BYTES)
             .and_then(|()| setsockopt(&listener, sockopt::TcpUserTimeout, &UNREAD_TIMEOUT_MS))
-            .map_err(|errno| ServeError::Bind {
-                key,
-                address,
-                source: errno.into(),
-            })?;
+            .with_context(|| cannot_listen(key, address))?;
         Ok(Self { listener, address })
     }
 

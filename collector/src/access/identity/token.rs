@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
+use anyhow::{Context as _, bail};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use proto::hex::to_hex;
-use proto::token::{BadToken, JoinToken, fingerprint};
+use proto::token::{JoinToken, fingerprint};
 
 use super::audit::AuditActor;
 use super::certificate::parse_timestamp;
@@ -71,18 +72,6 @@ pub struct NewToken {
     pub not_after: Timestamp,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum TokenError {
-    #[error("there is no token {id}: see `quorate-collector list token`")]
-    NoSuch { id: String },
-    #[error("cannot create a token")]
-    Mint(#[source] BadToken),
-    #[error("{} s is not a valid lifetime for a token", lifetime.as_secs())]
-    Lifetime { lifetime: Duration },
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-}
-
 const COLUMNS: &str = "id, replaces, cluster, not_after_unix_s, uses_left, revoked_unix_s";
 
 impl Identities {
@@ -93,7 +82,7 @@ impl Identities {
         uses: u32,
         lifetime: Duration,
         now: Timestamp,
-    ) -> Result<NewToken, TokenError> {
+    ) -> anyhow::Result<NewToken> {
         self.insert_token(cluster, None, uses, lifetime, now)
     }
 
@@ -104,7 +93,7 @@ impl Identities {
         node: &NodeName,
         lifetime: Duration,
         now: Timestamp,
-    ) -> Result<NewToken, TokenError> {
+    ) -> anyhow::Result<NewToken> {
         self.insert_token(Some(cluster), Some(node), 1, lifetime, now)
     }
 
@@ -115,13 +104,17 @@ impl Identities {
         uses: u32,
         lifetime: Duration,
         now: Timestamp,
-    ) -> Result<NewToken, TokenError> {
+    ) -> anyhow::Result<NewToken> {
+        let not_after = now.checked_add(lifetime).ok();
         let new = NewToken {
             id: to_hex(&random::<4>()?),
-            token: JoinToken::mint(fingerprint(self.ca())).map_err(TokenError::Mint)?,
-            not_after: now
-                .checked_add(lifetime)
-                .map_err(|_| TokenError::Lifetime { lifetime })?,
+            token: JoinToken::mint(fingerprint(self.ca())).context("cannot create a token")?,
+            not_after: not_after.with_context(|| {
+                format!(
+                    "{} s is not a valid lifetime for a token",
+                    lifetime.as_secs()
+                )
+            })?,
         };
         let (id, until) = (&new.id, new.not_after);
         let did = match replaces {
@@ -153,13 +146,13 @@ impl Identities {
         rows.iter().map(parse_token).collect()
     }
 
-    pub fn revoke_token(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
+    pub fn revoke_token(&self, id: &str, now: Timestamp) -> anyhow::Result<()> {
         self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
             let sql =
                 "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2 RETURNING id";
             let revoked = changes.first_row(sql, params![now.as_second(), id]);
             if revoked.doing("revoking a token")?.is_none() {
-                return Err(TokenError::NoSuch { id: id.to_owned() });
+                bail!("there is no token {id}: see `quorate-collector list token`");
             }
             Ok(((), Some(format!("revoked the token {id}"))))
         })

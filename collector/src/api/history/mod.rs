@@ -44,28 +44,22 @@ pub(crate) struct HistoryReader {
     pub(crate) parts: mpsc::Sender<Result<v1::ListHistoryResponse, Status>>,
 }
 
-/// The reason why the stream ends early.
-enum HistoryStop {
-    Failed(Status),
-    /// The caller disconnected, so no error is sent.
-    CallerGone,
-}
-
-impl From<LedgerError> for HistoryStop {
+impl From<LedgerError> for Status {
     fn from(error: LedgerError) -> Self {
-        Self::Failed(Status::unavailable(error.to_string()))
+        Self::unavailable(error.to_string())
     }
 }
 
 impl HistoryReader {
     pub(crate) async fn run(self, keeper: Keeper) {
-        if let Err(HistoryStop::Failed(why)) = self.stream_history(keeper).await {
+        if let Err(why) = self.stream_history(keeper).await {
+            // Ignore the error: the caller may have disconnected.
             let _ = self.parts.send(Err(why)).await;
         }
     }
 
     /// Sends the stored history and, if the caller follows it, each new entry.
-    async fn stream_history(&self, keeper: Keeper) -> Result<(), HistoryStop> {
+    async fn stream_history(&self, keeper: Keeper) -> Result<(), Status> {
         let mut views = keeper.views();
         let mut place = self.start_cursor().await?;
         self.send(Item::Start(place)).await?;
@@ -90,7 +84,7 @@ impl HistoryReader {
     }
 
     /// Returns the cursor after which the stream starts.
-    async fn start_cursor(&self) -> Result<v1::HistoryCursor, HistoryStop> {
+    async fn start_cursor(&self) -> Result<v1::HistoryCursor, Status> {
         let HistoryRequest {
             node,
             since_unix_ms,
@@ -107,12 +101,10 @@ impl HistoryReader {
         let newest = self.ledger.newest(&wanted).await?;
         match after {
             None => Ok(cursor_for_last(&newest, *last)),
-            Some(place) if place.event > newest.last_event => {
-                Err(HistoryStop::Failed(Status::out_of_range(format!(
-                    "the ledger was restored or replaced: it has {} events, but you already read up to {}",
-                    newest.last_event, place.event
-                ))))
-            }
+            Some(place) if place.event > newest.last_event => Err(Status::out_of_range(format!(
+                "the ledger was restored or replaced: it has {} events, but you already read up to {}",
+                newest.last_event, place.event
+            ))),
             Some(place) => Ok(v1::HistoryCursor {
                 event: place.event,
                 // Clamp the cursor: retention deletes old problems, possibly including the last
@@ -126,7 +118,7 @@ impl HistoryReader {
     async fn send_entries(
         &self,
         mut place: v1::HistoryCursor,
-    ) -> Result<v1::HistoryCursor, HistoryStop> {
+    ) -> Result<v1::HistoryCursor, Status> {
         let mut events = Pages::new(place.event, MAX_EVENTS_READ);
         let mut steps = Pages::new(place.step, MAX_STEPS_READ);
         loop {
@@ -170,9 +162,9 @@ impl HistoryReader {
         }
     }
 
-    async fn send(&self, item: Item) -> Result<(), HistoryStop> {
+    async fn send(&self, item: Item) -> Result<(), Status> {
         let sent = self.parts.send(Ok(item.into())).await;
-        sent.map_err(|_| HistoryStop::CallerGone)
+        sent.map_err(|_| Status::cancelled("the caller disconnected"))
     }
 }
 

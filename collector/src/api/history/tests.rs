@@ -236,7 +236,7 @@ async fn cursor_beyond_the_ledger_is_refused() {
         },
         parts,
     };
-    let Err(HistoryStop::Failed(status)) = reading.start_cursor().await else {
+    let Err(status) = reading.start_cursor().await else {
         panic!("begun");
     };
     assert_eq!(status.code(), tonic::Code::OutOfRange);
