@@ -12,6 +12,15 @@ use crate::store::sql::parameter::params;
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
 
+const LISTING: &str = "listing what expires soon";
+/// The people whose newest certificate expires in a period.
+const PEOPLE: &str = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
+    WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
+/// The long-lived tokens that expire in a period. A short-lived token is expected to expire.
+const TOKENS: &str = "SELECT id, not_after_unix_s FROM token
+    WHERE revoked_unix_s IS NULL AND uses_left > 0 AND not_after_unix_s > ?1 AND not_after_unix_s <= ?2
+    AND not_after_unix_s - made_unix_s > ?2 - ?1";
+
 /// A reminder in the weekly summary message, typically about something that expires soon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expiry {
@@ -26,71 +35,27 @@ impl Identities {
     /// backup.
     pub fn reminders(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let soon = now.saturating_add(SOON).unwrap_or(Timestamp::MAX);
-        let mut reminders = self.expiring_people(now, soon)?;
-        reminders.extend(self.expiring_tokens(now, soon)?);
-        reminders.extend(self.outdated_backup_reminder(now)?);
-        Ok(reminders)
-    }
-
-    /// Reports an outdated backup. There is no reminder if no backup was ever made.
-    fn outdated_backup_reminder(&self, now: Timestamp) -> Result<Option<Expiry>, IdentityError> {
-        let Some(newest) = self.newest_backup()? else {
-            return Ok(None);
-        };
-        let is_outdated = newest.saturating_add(SOON).is_ok_and(|due| due <= now);
-        if !is_outdated {
-            return Ok(None);
-        }
-
-        Ok(Some(Expiry {
-            cluster: None,
-            sentence: format!(
-                "the newest backup of the collector is from {}: make one with `quorate-collector backup FILE`",
-                format_date(newest)
-            ),
-        }))
-    }
-
-    /// Returns reminders for people whose newest certificate expires soon.
-    fn expiring_people(
-        &self,
-        now: Timestamp,
-        soon: Timestamp,
-    ) -> Result<Vec<Expiry>, IdentityError> {
-        let sql = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
-                   WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
+        let period = params![now.as_second(), soon.as_second()];
         let mut reminders = Vec::new();
-        for (text, until) in self.expiring_rows(sql, now, soon)? {
-            let identity = parse_identity(text)?;
+
+        for row in self.select(PEOPLE, period, LISTING)? {
+            let identity = parse_identity(row.get(0)?)?;
             // Root gets a new certificate when it needs one.
             if identity == Identity::collector_root() {
                 continue;
             }
-            reminders.push(Expiry {
-                cluster: identity.cluster().cloned(),
-                sentence: format!(
-                    "{}'s file for `quorate` expires on {}: make a new one with `{}`",
-                    identity.name(),
-                    format_date(until),
-                    new_file_command(&identity)
-                ),
-            });
+            let sentence = format!(
+                "{}'s file for `quorate` expires on {}: make a new one with `{}`",
+                identity.name(),
+                format_date(parse_timestamp(row.get(1)?)?),
+                new_file_command(&identity)
+            );
+            let cluster = identity.cluster().cloned();
+            reminders.push(Expiry { cluster, sentence });
         }
-        Ok(reminders)
-    }
 
-    /// Reports long-lived tokens that expire soon. A short-lived token is expected to expire.
-    fn expiring_tokens(
-        &self,
-        now: Timestamp,
-        soon: Timestamp,
-    ) -> Result<Vec<Expiry>, IdentityError> {
-        let sql = "SELECT id, not_after_unix_s FROM token
-                   WHERE revoked_unix_s IS NULL AND uses_left > 0
-                     AND not_after_unix_s > ?1 AND not_after_unix_s <= ?2
-                     AND not_after_unix_s - made_unix_s > ?2 - ?1";
-        let mut reminders = Vec::new();
-        for (id, until) in self.expiring_rows(sql, now, soon)? {
+        for row in self.select(TOKENS, period, LISTING)? {
+            let (id, until): (String, _) = (row.get(0)?, parse_timestamp(row.get(1)?)?);
             reminders.push(Expiry {
                 cluster: None,
                 sentence: format!(
@@ -99,24 +64,20 @@ impl Identities {
                 ),
             });
         }
-        Ok(reminders)
-    }
 
-    /// Runs `sql` with `now` and `soon` as its parameters, and returns each row's name and expiry
-    /// time.
-    fn expiring_rows(
-        &self,
-        sql: &str,
-        now: Timestamp,
-        soon: Timestamp,
-    ) -> Result<Vec<(String, Timestamp)>, IdentityError> {
-        let values = params![now.as_second(), soon.as_second()];
-
-        let mut expiring = Vec::new();
-        for row in self.select(sql, values, "listing what expires soon")? {
-            expiring.push((row.get(0)?, parse_timestamp(row.get(1)?)?));
+        // There is no reminder if no backup was ever made.
+        if let Some(newest) = self.newest_backup()?
+            && newest.saturating_add(SOON).is_ok_and(|due| due <= now)
+        {
+            reminders.push(Expiry {
+                cluster: None,
+                sentence: format!(
+                    "the newest backup of the collector is from {}: make one with `quorate-collector backup FILE`",
+                    format_date(newest)
+                ),
+            });
         }
-        Ok(expiring)
+        Ok(reminders)
     }
 }
 
