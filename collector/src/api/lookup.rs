@@ -28,9 +28,7 @@ pub(crate) async fn check_elements_exist(
 
     // Finding a switch needs the whole topology, so this runs on a blocking thread.
     let task = tokio::task::spawn_blocking(move || {
-        let scene = view
-            .scene(now)
-            .with_maintenances(view.maintenances.as_deref());
+        let scene = view.scene_with_maintenances(now);
         parts
             .iter()
             .try_for_each(|part| lookup::check_part(&scene, part))
@@ -74,9 +72,7 @@ pub(crate) fn find_things(
         )));
     }
 
-    let scene = view
-        .scene(now)
-        .with_maintenances(view.maintenances.as_deref());
+    let scene = view.scene_with_maintenances(now);
     let mut index = NameIndex::of(&scene);
     let problems = view.problems.all();
     for problem in &problems {

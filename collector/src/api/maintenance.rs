@@ -176,9 +176,7 @@ impl MaintenanceView<'_> {
     }
 
     pub(crate) fn scene(&self) -> Scene<'_> {
-        self.view
-            .scene(self.now)
-            .with_maintenances(self.view.maintenances.as_deref())
+        self.view.scene_with_maintenances(self.now)
     }
 
     /// Returns how the maintenance's nodes differ from their state before the maintenance. For a finished

@@ -67,6 +67,11 @@ impl ClusterView {
         self.declared.scene(&self.seen, now)
     }
 
+    pub(crate) fn scene_with_maintenances(&self, now: Now) -> Scene<'_> {
+        self.scene(now)
+            .with_maintenances(self.maintenances.as_deref())
+    }
+
     /// Whether this collector gives verdicts and maintenances.
     pub fn is_authority(&self) -> bool {
         self.claim == Claim::Held

@@ -28,7 +28,7 @@ pub struct NodelistVotes {
 }
 
 /// A changed nodelist without a majority. The nodes that report it may be right, lying or outdated.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MinorityNodelist {
     missing: Vec<NodeName>,
     new: Vec<NodeName>,

@@ -32,15 +32,9 @@ const SETTLED_AFTER_MS: u64 = 60_000;
 const LOG_INTERVAL_MS: u64 = 600_000;
 
 /// A value and the time since which it has been unchanged.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct StableValue<T> {
     same: Option<(T, u64)>,
-}
-
-impl<T> Default for StableValue<T> {
-    fn default() -> Self {
-        Self { same: None }
-    }
 }
 
 impl<T: Clone + PartialEq> StableValue<T> {
