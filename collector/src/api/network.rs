@@ -1,9 +1,8 @@
 //! Answers the `network` and `path` queries from the current view of a cluster.
 
-use judge::report::network::{Overview, Trace};
 use proto::v1;
 use tonic::Status;
-use views::convert::{IntoMessage, add_missed_frames};
+use views::convert::{add_missed_frames, networks, networks_of_node, trace};
 
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::view::ClusterView;
@@ -15,13 +14,12 @@ pub(crate) fn network(
     now: Now,
 ) -> Result<v1::GetNetworkResponse, Status> {
     let scene = view.scene(now);
-    let overview = match node {
-        "" => Ok(Overview::new(&scene)),
-        name => Overview::of_node(&scene, name),
+    let response = match node {
+        "" => Ok(networks(&scene)),
+        name => networks_of_node(&scene, name),
     };
-    let overview = overview.map_err(|unknown| Status::not_found(unknown.to_string()))?;
+    let mut response = response.map_err(|unknown| Status::not_found(unknown.to_string()))?;
 
-    let mut response = (&overview).into_message();
     add_missed_frames(&mut response, &scene);
     Ok(response)
 }
@@ -34,7 +32,5 @@ pub(crate) fn trace_path(
 ) -> Result<v1::GetPathResponse, Status> {
     let scene = view.scene(now);
     let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
-    let trace = Trace::new(&scene, &wanted.source, to);
-    let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;
-    Ok((&trace).into_message())
+    trace(&scene, &wanted.source, to).map_err(|unknown| Status::not_found(unknown.to_string()))
 }

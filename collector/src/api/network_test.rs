@@ -1,11 +1,10 @@
 //! Builds the answer to `quorate network test`.
 
 use judge::finding::Finding;
-use judge::report::network::MeasuredNetwork;
 use judge::report::network_test::{self, PlannedPort, PortState};
 use proto::v1;
 use tonic::Status;
-use views::convert::IntoMessage;
+use views::convert::{IntoMessage, measured_networks};
 
 use crate::api::query::run_blocking;
 use crate::cluster::keeper::handle::Keeper;
@@ -28,7 +27,6 @@ pub(super) async fn test_response(keeper: Keeper) -> Result<v1::TestNetworkRespo
         let view = keeper.view();
         let scene = view.scene(keeper.now());
         let summary = network_test::summary(&scene);
-        let measured = MeasuredNetwork::all(&scene);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
 
         Ok(v1::TestNetworkResponse {
@@ -40,7 +38,7 @@ pub(super) async fn test_response(keeper: Keeper) -> Result<v1::TestNetworkRespo
             ports: summary.ports.iter().map(port_message).collect(),
             not_tested: summary.not_tested,
             unproven: summary.unproven,
-            measured: measured.iter().map(IntoMessage::into_message).collect(),
+            measured: measured_networks(&scene),
             ..response
         })
     })

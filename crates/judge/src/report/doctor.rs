@@ -21,7 +21,6 @@ use crate::finding::cause::Causes;
 use crate::finding::merge;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
-use crate::report::network::Overview;
 use crate::report::why;
 use crate::rule::{self, Urgency};
 use crate::scene::Scene;
@@ -47,7 +46,6 @@ pub struct Diagnosis {
     pub nodes: usize,
     /// Sorted by section, and in each the worst first.
     pub entries: Vec<Entry>,
-    pub network: Overview,
     /// All findings, before they were grouped into entries.
     pub found: Vec<Finding>,
     /// The recommendations of Proxmox that the cluster is known to follow.
@@ -154,7 +152,6 @@ impl Diagnosis {
             read,
             nodes: asked.len() + others.len(),
             entries,
-            network: Overview::new(scene),
             found,
             passed: review.passed,
             not_checked,

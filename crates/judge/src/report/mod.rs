@@ -1,6 +1,5 @@
-//! The answers of the commands that only look: `doctor`, `network` and `why`.
+//! The answers of the commands that only look: `doctor`, `network test` and `why`.
 
 pub mod doctor;
-pub mod network;
 pub mod network_test;
 pub mod why;

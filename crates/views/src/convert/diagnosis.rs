@@ -29,7 +29,7 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
         read_unix_ms: scene.now.unix_ms,
         nodes: diagnosis.read.iter().map(ToString::to_string).collect(),
         entries: diagnosis.entries.iter().map(entry_message).collect(),
-        network: Some(v1::GetNetworkResponse::from_model(&diagnosis.network)),
+        network: Some(super::networks(scene)),
         not_checked: diagnosis.not_checked.clone(),
         overview: Some(super::overview(scene)),
         pending_reset: super::pending_reset(predictions),

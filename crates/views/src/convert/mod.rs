@@ -15,7 +15,7 @@ mod what_if;
 pub use diagnosis::{diagnosis, diagnosis_sections, diagnosis_sentence};
 pub use failure::{BadFailure, failure_part, parse_failure, parse_part};
 pub use forecast::risks;
-pub use network::add_missed_frames;
+pub use network::{add_missed_frames, measured_networks, networks, networks_of_node, trace};
 pub use overview::{overview, pending_reset};
 pub use status::{cluster_health, node_health};
 pub use text::{HasText, guests, people};

@@ -15,11 +15,11 @@ use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
 use health::world::knet;
-use judge::report::network::{Port, Survey};
 use judge::scene::Scene;
 use proto::v1;
 
-use super::network::{self, state_to_proto};
+use super::network::{Survey, port_message};
+use super::state::state_to_proto;
 use super::text;
 
 /// Describes all nodes and switches.
@@ -154,7 +154,7 @@ impl<'a> Builder<'a> {
             .flat_map(Need::stacks)
             .find(|stack| stack.has_port(name))?;
 
-        let mut port = Port::new(&self.survey, node, name);
+        let mut port = port_message(&self.survey, node, name);
         port.is_standby = stack
             .ports
             .iter()
@@ -168,7 +168,7 @@ impl<'a> Builder<'a> {
 
         let is_remembered = !traced.is_current && known.state != PathState::Unknown;
         Some(v1::PortOverview {
-            port: Some(network::port_message(&port)),
+            port: Some(port),
             switch_id: switch.map(|id| id.0),
             uplink: uplink_name(node, stack, name),
             had_link: is_remembered.then_some(known.state == PathState::Up),
@@ -193,14 +193,17 @@ impl<'a> Builder<'a> {
         let is_idle = matches!(need.purpose, Purpose::Storage(_)) && !need.is_in_use();
         let state = Some(attachment.state?).filter(|state| !is_idle || *state != State::Broken);
 
-        let ports = attachment.ports.iter();
         Some(v1::NeedOverview {
             purpose: Some((&need.purpose).into_message()),
             name: need.purpose.to_string(),
             state: state_to_proto(state),
-            ports: ports.map(|port| port.name.to_string()).collect(),
-            mtu_bytes: attachment.narrowest.map(|(_, mtu)| mtu),
-            problems: attachment.problems,
+            ports: attachment
+                .port_names
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            mtu_bytes: attachment.message.mtu_bytes,
+            problems: attachment.message.problems,
             guests: need.guests.clone(),
         })
     }

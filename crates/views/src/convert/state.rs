@@ -3,7 +3,7 @@
 use health::state::State;
 use proto::v1;
 
-use super::FromModel;
+use super::{FromModel, IntoMessage};
 
 impl FromModel<State> for v1::State {
     fn from_model(state: State) -> Self {
@@ -21,4 +21,8 @@ impl FromModel<Option<State>> for v1::State {
     fn from_model(state: Option<State>) -> Self {
         state.map_or(Self::Absent, Self::from_model)
     }
+}
+
+pub(super) fn state_to_proto(state: impl IntoMessage<v1::State>) -> i32 {
+    state.into_message().into()
 }

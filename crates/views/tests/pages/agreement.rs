@@ -11,7 +11,6 @@ use health::element::Element;
 use judge::check::{self, Action, ReasonKind, Request};
 use judge::finding::Finding;
 use judge::report::doctor::{Background, Diagnosis};
-use judge::report::network::{Overview, Trace};
 use judge::rule::{self, Urgency};
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name};
 use proto::json::word;
@@ -271,9 +270,8 @@ fn show(fixture: &ClusterFixture) -> Shown {
     }
     shown.add_status(&sample.status);
 
-    shown.add_networks("network", &(&Overview::new(&scene)).into_message());
-    let trace = Trace::new(&scene, &names[0], Some(&names[1])).unwrap();
-    let traced: v1::GetPathResponse = (&trace).into_message();
+    shown.add_networks("network", &views::convert::networks(&scene));
+    let traced = views::convert::trace(&scene, &names[0], Some(&names[1])).unwrap();
     for path in &traced.paths {
         for end in path.source.iter().chain(&path.destination) {
             shown.add_attachment("path", &path.purposes, end);

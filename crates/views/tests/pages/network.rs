@@ -4,10 +4,8 @@
 use std::fs;
 use std::path::Path;
 
-use judge::report::network::Overview;
 use judge::scene::Scene;
 use proto::v1::{self, State};
-use views::convert::IntoMessage;
 use views::html::frame::Frame;
 use views::html::links::Links;
 use views::page::network::NetworkPage;
@@ -22,7 +20,7 @@ fn captured() -> v1::GetNetworkResponse {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap();
     let basis = judge::testing::recorded::basis(&text).unwrap();
     let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
-    (&Overview::new(&scene)).into_message()
+    views::convert::networks(&scene)
 }
 
 /// Returns the captured networks with this many copies of the first node, and three guest VLANs.

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::check::Promise;
-use crate::report::network::Trace;
 use facts::network::active_tests::{Delivery, Echo};
 use health::whatif::risks::{Depth, risks};
 
@@ -107,24 +106,6 @@ fn misspelt_names_are_reported_and_settle_nothing() {
         warning switch sw_a: the cabling of switch sw_a contradicts collector.toml: cannot find switch sw_a; did you mean sw-a?"#]]
     .assert_eq(&alarms(&fixture));
     assert_eq!(unplaced(&take_down(&fixture, "sw-a")).len(), 2);
-}
-
-#[test]
-fn trace_calls_a_switch_redundant_only_if_the_server_can_spare_it() {
-    let route = |fixture: &ClusterFixture| {
-        let trace = Trace::new(&fixture.scene(), "pve-01", Some("nas"));
-        trace.unwrap().routes.remove(0)
-    };
-
-    let mut fixture = trunk(LACP);
-    let unknown = route(&fixture);
-    assert!(!unknown.redundant.contains(&switch("sw-a")));
-    assert_eq!(unknown.unknown_switches, [Element::Storage("nas".into())]);
-
-    declare_servers(&mut fixture, "sw-a", &["nas"]);
-    let known = route(&fixture);
-    assert_eq!(known.single_points, [switch("sw-a")]);
-    assert!(known.redundant.contains(&switch("sw-b")));
 }
 
 fn set_echoes(fixture: &mut ClusterFixture, nas: Delivery) {

@@ -156,18 +156,6 @@ fn ha_guest_needs_the_vlans_of_its_trunk_on_other_nodes() {
 }
 
 #[test]
-fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
-    let mut fixture = stock(3);
-    migrate_by_ha(&mut fixture);
-    fixture.edit("pve-01", |report| {
-        card(report).trunks = vec![std::ops::RangeInclusive::new(31, 31)]
-    });
-
-    let grid = crate::report::network::Overview::new(&fixture.scene()).guest_vlans;
-    assert!(grid.iter().all(|row| row.tag != Some(31)));
-}
-
-#[test]
 fn same_vlan_on_several_ports_is_missing_on_their_switch() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     test_frames(&mut fixture, None, |from, to, tag| {

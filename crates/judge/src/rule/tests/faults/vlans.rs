@@ -91,9 +91,6 @@ fn trunk_needs_the_vlans_that_it_names() {
 
     let lacking = with(trunk(LACP), &[30..=30, 99..=99]);
     expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" lost a network: VLAN 99 is missing on vmbr0 of pve-03"#]].assert_eq(&alarms(&lacking));
-    let grid = crate::report::network::Overview::new(&lacking.scene()).guest_vlans;
-    let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
-    assert_eq!(row.state, Some(health::state::State::Broken));
 
     assert_eq!(alarms(&with(trunk(LACP), &[30..=30, 31..=31])), "");
     assert_eq!(alarms(&with(trunk(LACP), &[2..=4094, 30..=35])), "");

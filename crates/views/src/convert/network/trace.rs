@@ -3,11 +3,10 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use super::attachment::{Survey, add_once};
+use super::attachment::{Attachment, Survey, add_once};
 use super::overview::{display_rank, network_name};
-use super::{Attachment, Port};
-use crate::scene::Scene;
-use crate::scene::thing::Kind;
+use crate::convert::state::state_to_proto;
+use crate::convert::{FromModel as _, messages};
 use facts::name::{IfaceName, NodeName};
 use facts::proxmox::guests::Guest;
 use facts::proxmox::storage::{StorageConfig, StorageKind};
@@ -19,106 +18,117 @@ use health::topology::{
     Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, network_of, storages,
 };
 use health::world::unknown_name::UnknownName;
+use judge::scene::Scene;
+use judge::scene::thing::Kind;
+use proto::v1;
 
 /// The maximum number of storages that are traced at once.
 const MAX_STORAGES: usize = 64;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trace {
-    /// Names both ends: `vm:102 on pve-03 to storage nas`.
-    pub title: String,
-    /// One for each network that joins the nodes, or for each storage and guest network.
-    pub routes: Vec<Route>,
-}
-
 /// One way from a node to another node, to a storage, or into a guest's network.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Route {
-    pub purposes: Vec<Purpose>,
-    pub state: State,
+#[derive(Default, PartialEq)]
+struct Route {
+    state: State,
     /// The source, and the destination if that is a node. Empty for a local storage.
-    pub ends: Vec<(NodeName, Attachment)>,
+    ends: Vec<(NodeName, Attachment)>,
     /// The known switches, routers, nodes and guests between the ends.
-    pub via: Vec<Element>,
-    pub servers: Vec<IpAddr>,
+    via: Vec<Element>,
+    servers: Vec<IpAddr>,
     /// The interface with the smallest MTU, and that MTU.
-    pub narrowest: Option<(Element, u32)>,
-    pub redundant: Vec<Element>,
-    pub single_points: Vec<Element>,
+    narrowest: Option<(Element, u32)>,
+    redundant: Vec<Element>,
+    single_points: Vec<Element>,
     /// The ports and storages whose switch is not identified.
-    pub unknown_switches: Vec<Element>,
+    unknown_switches: Vec<Element>,
     /// The problems that belong to neither end.
-    pub problems: Vec<String>,
+    problems: Vec<String>,
 }
 
-impl Trace {
-    /// Traces from a node or a guest to a node or a storage, as a person typed them. Without `to`,
-    /// it traces to all storages of the source, and into a guest's networks. The name of a node wins over any other.
-    pub fn new(scene: &Scene<'_>, from: &str, to: Option<&str>) -> Result<Self, UnknownName> {
-        let survey = Survey::new(scene);
-        let (node, guest) = find_source(&survey, from)?;
-        if guest.is_none()
-            && let Some(name) = to
-            && name != from
-            && let Some(peer) = survey.node(name)
-        {
-            return Ok(Self {
-                title: format!("{} to {}", node.name(), peer.name()),
-                routes: routes_between_nodes(&survey, node, peer),
-            });
-        }
-
-        let to = to.map(|typed| Kind::Storage.strip(typed));
-        let configured = node.known_storages();
-        let ids: BTreeSet<&str> = match (to, guest) {
-            (Some(id), _) if configured.iter().any(|storage| storage.id == id) => {
-                BTreeSet::from([id])
-            }
-            (Some(typed), None) => {
-                return Err(unknown_destination(&survey, from, typed, configured));
-            }
-            (Some(typed), Some(_)) => {
-                let ids = configured.iter().map(|storage| storage.id.as_str());
-                return Err(UnknownName::new("destination", typed, ids));
-            }
-            (None, Some(guest)) => storages(guest).collect(),
-            (None, None) => {
-                let own = configured
-                    .iter()
-                    .filter(|storage| storage.is_for(node.name()));
-                own.map(|storage| storage.id.as_str()).collect()
-            }
-        };
-
-        let mut routes = Vec::new();
-        for id in ids.into_iter().take(MAX_STORAGES) {
-            let storage = configured.iter().find(|storage| storage.id == id);
-            routes.push(Route {
-                purposes: vec![Purpose::Storage(id.to_owned())],
-                ..route_to_storage(&survey, node, id, storage)
-            });
-        }
-
-        let target = match (to, guest) {
-            (Some(id), _) => format!("storage {id}"),
-            (None, None) => "its storages".to_owned(),
-            (None, Some(guest)) => {
-                routes.extend(guest_network_routes(&survey, node, guest));
-                "its storages and networks".to_owned()
-            }
-        };
-
-        let source = guest.map_or_else(String::new, |guest| format!("{} on ", guest.service_id()));
-        Ok(Self {
-            title: format!("{source}{} to {target}", node.name()),
-            routes,
-        })
+/// Traces from a node or a guest to a node or a storage, as a person typed them. Without `to`,
+/// it traces to all storages of the source, and into a guest's networks. The name of a node wins over any other.
+pub fn trace(
+    scene: &Scene<'_>,
+    from: &str,
+    to: Option<&str>,
+) -> Result<v1::GetPathResponse, UnknownName> {
+    let survey = Survey::new(scene);
+    let (node, guest) = find_source(&survey, from)?;
+    if guest.is_none()
+        && let Some(name) = to
+        && name != from
+        && let Some(peer) = survey.node(name)
+    {
+        return Ok(v1::GetPathResponse {
+            title: format!("{} to {}", node.name(), peer.name()),
+            paths: paths_between_nodes(&survey, node, peer),
+        });
     }
+
+    let to = to.map(|typed| Kind::Storage.strip(typed));
+    let configured = node.known_storages();
+    let ids: BTreeSet<&str> = match (to, guest) {
+        (Some(id), _) if configured.iter().any(|storage| storage.id == id) => BTreeSet::from([id]),
+        (Some(typed), None) => {
+            return Err(unknown_destination(&survey, from, typed, configured));
+        }
+        (Some(typed), Some(_)) => {
+            let ids = configured.iter().map(|storage| storage.id.as_str());
+            return Err(UnknownName::new("destination", typed, ids));
+        }
+        (None, Some(guest)) => storages(guest).collect(),
+        (None, None) => {
+            let own = configured
+                .iter()
+                .filter(|storage| storage.is_for(node.name()));
+            own.map(|storage| storage.id.as_str()).collect()
+        }
+    };
+
+    let mut paths = Vec::new();
+    for id in ids.into_iter().take(MAX_STORAGES) {
+        let storage = configured.iter().find(|storage| storage.id == id);
+        let route = route_to_storage(&survey, node, id, storage);
+        paths.push(route.into_message(&[Purpose::Storage(id.to_owned())]));
+    }
+
+    let target = match (to, guest) {
+        (Some(id), _) => format!("storage {id}"),
+        (None, None) => "its storages".to_owned(),
+        (None, Some(guest)) => {
+            paths.extend(guest_network_paths(&survey, node, guest));
+            "its storages and networks".to_owned()
+        }
+    };
+
+    let source = guest.map_or_else(String::new, |guest| format!("{} on ", guest.service_id()));
+    Ok(v1::GetPathResponse {
+        title: format!("{source}{} to {target}", node.name()),
+        paths,
+    })
 }
 
 impl Route {
-    pub fn name(&self) -> String {
-        network_name(&self.purposes, self.ends.iter().map(|(_, end)| end))
+    fn into_message(self, purposes: &[Purpose]) -> v1::NetworkPath {
+        let name = network_name(purposes, self.ends.iter().map(|(_, end)| end));
+        let mut ends = self.ends.into_iter().map(|(_, end)| end.message);
+        let (source, destination) = (ends.next(), ends.next());
+        let (narrowest, mtu_bytes) = self.narrowest.unzip();
+
+        v1::NetworkPath {
+            name,
+            purposes: messages(purposes),
+            state: state_to_proto(self.state),
+            source,
+            via: messages(&self.via),
+            destination,
+            servers: self.servers.iter().map(ToString::to_string).collect(),
+            mtu_bytes,
+            narrowest: narrowest.as_ref().map(v1::Subject::from_model),
+            redundant: messages(&self.redundant),
+            single_points: messages(&self.single_points),
+            unknown_switches: messages(&self.unknown_switches),
+            problems: self.problems,
+        }
     }
 
     fn without_path(state: State, problem: &str) -> Self {
@@ -137,7 +147,7 @@ impl Route {
             if self
                 .ends
                 .iter()
-                .all(|(_, end)| !end.problems.contains(&reason))
+                .all(|(_, end)| !end.message.problems.contains(&reason))
             {
                 add_once(&mut self.problems, reason);
             }
@@ -199,9 +209,13 @@ fn unknown_destination(
     UnknownName::new("destination", typed, names)
 }
 
-/// Returns a route for each network that joins two nodes. Purposes that take the same route share
+/// Returns a path for each network that joins two nodes. Purposes that take the same route share
 /// one.
-fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) -> Vec<Route> {
+fn paths_between_nodes(
+    survey: &Survey<'_>,
+    from: &Reporter<'_>,
+    to: &Reporter<'_>,
+) -> Vec<v1::NetworkPath> {
     let mut needs = Vec::from_iter(survey.needs(from.name()));
     needs.retain(|need| need.purpose.is_between_nodes());
     needs.sort_by_key(|need| display_rank(&need.purpose));
@@ -220,7 +234,7 @@ fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<
 
     routes
         .into_iter()
-        .map(|(route, purposes)| Route { purposes, ..route })
+        .map(|(route, purposes)| route.into_message(&purposes))
         .collect()
 }
 
@@ -259,25 +273,28 @@ fn route_of_need(survey: &Survey<'_>, node: &Reporter<'_>, need: &Need) -> Optio
 }
 
 /// Traces the network of each card that is plugged in, whether or not the guest runs.
-fn guest_network_routes(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Vec<Route> {
+fn guest_network_paths(
+    survey: &Survey<'_>,
+    node: &Reporter<'_>,
+    guest: &Guest,
+) -> Vec<v1::NetworkPath> {
     let mut purposes = Vec::new();
     for purpose in guest.plugged_cards().filter_map(network_of) {
         add_once(&mut purposes, purpose);
     }
 
     let traced = node.guest_needs(&purposes);
-    let mut routes = Vec::new();
+    let mut paths = Vec::new();
     for (index, purpose) in purposes.into_iter().enumerate() {
         // The graph's need knows its guests, but a stopped guest may have none there.
         let known = survey.topology.graph.need(node.name(), &purpose);
-        let mut route = known
+        let route = known
             .or(traced.get(index))
             .and_then(|need| route_of_need(survey, node, need))
             .unwrap_or_else(|| Route::without_path(State::Unknown, "the path cannot be traced"));
-        route.purposes = vec![purpose];
-        routes.push(route);
+        paths.push(route.into_message(&[purpose]));
     }
-    routes
+    paths
 }
 
 fn route_to_storage(
@@ -434,15 +451,15 @@ impl RouteEnds<'_> {
         let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
         let mut unplaced = Failures::default();
         for (node, attachment) in ends {
-            for port in usable_ports(attachment) {
-                let element = Element::Iface(node.clone(), port.name.clone());
-                cases.push((element.clone(), Failures::down(node, [&port.name])));
-                match topology.switch_of(node, &port.name) {
+            for (name, port) in usable_ports(attachment) {
+                let element = Element::Iface(node.clone(), name.clone());
+                cases.push((element.clone(), Failures::down(node, [name])));
+                match topology.switch_of(node, name) {
                     SwitchOf::Known(id) => switches.extend([id]),
                     _ if port.peer.is_some() => {}
                     // An LACP system can be one switch or a pair.
                     _ => {
-                        unplaced.fail(node, &port.name, PortFailure::Possible);
+                        unplaced.fail(node, name, PortFailure::Possible);
                         route.unknown_switches.push(element);
                     }
                 }
@@ -474,8 +491,8 @@ impl RouteEnds<'_> {
         for (element, mut failures) in self.failure_cases(route, ends) {
             // The graph counts on a port that has a link, also if it hangs.
             for (node, attachment) in ends {
-                for port in attachment.ports.iter().filter(|port| port.is_broken()) {
-                    failures.fail(node, &port.name, PortFailure::NoCarrier);
+                for (name, _) in attachment.ports().filter(|(_, port)| is_broken(port)) {
+                    failures.fail(node, name, PortFailure::NoCarrier);
                 }
             }
 
@@ -501,13 +518,16 @@ fn switches_of(end: Option<&(NodeName, Attachment)>) -> Vec<Element> {
         return Vec::new();
     };
 
-    let names = usable_ports(attachment).filter_map(|port| port.switch.clone());
+    let names = usable_ports(attachment).filter_map(|(_, port)| port.switch.clone());
     names.map(Element::Switch).collect()
 }
 
-fn usable_ports(attachment: &Attachment) -> impl Iterator<Item = &Port> {
-    let ports = attachment.ports.iter();
-    ports.filter(|port| !port.is_broken())
+fn usable_ports(attachment: &Attachment) -> impl Iterator<Item = (&IfaceName, &v1::NetworkPort)> {
+    attachment.ports().filter(|(_, port)| !is_broken(port))
+}
+
+fn is_broken(port: &v1::NetworkPort) -> bool {
+    port.state() == v1::State::Broken
 }
 
 fn failure_of_node(name: &NodeName) -> Failures {

@@ -1,6 +1,5 @@
 use super::*;
-use crate::testing::network::*;
-use crate::testing::{add_guest, name};
+use crate::convert::FromModel as _;
 use facts::network::active_tests::Delivery::{Lost, Passed, SmallOnly};
 use facts::network::active_tests::Echo;
 use facts::network::link::Statistics;
@@ -11,8 +10,12 @@ use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
 use health::element::Element;
 use health::element::purpose::Purpose;
-
-use health::state::State::{self, Assumed, Broken, Degraded, Unknown, Working};
+use judge::testing::network::*;
+use judge::testing::{add_guest, name};
+use proto::v1::State::{self, Absent, Assumed, Broken, Degraded, Unspecified as Unknown, Working};
+use proto::v1::{
+    self, Attachment, GetNetworkResponse as Overview, GuestVlan, Network, NetworkPath, Subject,
+};
 
 const RING: &str = "
 auto vmbr1
@@ -33,11 +36,11 @@ iface nic2 inet static
 ";
 
 fn overview(fixture: &ClusterFixture) -> Overview {
-    Overview::new(&fixture.scene())
+    networks(&fixture.scene())
 }
 
-fn trace(fixture: &ClusterFixture, from: &str, to: Option<&str>) -> Trace {
-    Trace::new(&fixture.scene(), from, to).unwrap()
+fn trace(fixture: &ClusterFixture, from: &str, to: Option<&str>) -> v1::GetPathResponse {
+    super::trace(&fixture.scene(), from, to).unwrap()
 }
 
 fn nas() -> Purpose {
@@ -45,34 +48,41 @@ fn nas() -> Purpose {
 }
 
 fn network<'a>(overview: &'a Overview, purpose: &Purpose) -> &'a Network {
+    let purpose = v1::Purpose::from_model(purpose);
     let mut networks = overview.networks.iter();
-    networks.find(|it| it.purposes.contains(purpose)).unwrap()
+    networks.find(|it| it.purposes.contains(&purpose)).unwrap()
 }
 
 fn attachment(fixture: &ClusterFixture, purpose: &Purpose, node: &str) -> Attachment {
-    network(&overview(fixture), purpose).attachments[&name(node)].clone()
+    let overview = overview(fixture);
+    let mut attachments = network(&overview, purpose).attachments.iter();
+    attachments.find(|it| it.node == node).unwrap().clone()
 }
 
 /// Returns the state of a guest VLAN on each node.
 fn grid_row(overview: &Overview, bridge: &str, tag: Option<u16>) -> Vec<State> {
-    let cells = guest_vlan(overview, bridge, tag).nodes.values();
-    cells.map(|(cell, _)| cell.state.unwrap()).collect()
+    let cells = guest_vlan(overview, bridge, tag).nodes.iter();
+    cells.map(v1::GuestVlanNode::state).collect()
 }
 
 fn guest_vlan<'a>(overview: &'a Overview, bridge: &str, tag: Option<u16>) -> &'a GuestVlan {
     let mut rows = overview.guest_vlans.iter();
-    rows.find(|row| row.bridge.as_str() == bridge && row.tag == tag)
+    rows.find(|row| row.bridge == bridge && row.tag == tag.map(u32::from))
         .unwrap()
 }
 
-fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> Route {
-    let mut routes = trace(fixture, from, Some(to)).routes.into_iter();
-    let is_link_0 = |it: &Route| it.purposes.contains(&Purpose::Corosync(0));
-    routes.find(is_link_0).unwrap()
+fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> NetworkPath {
+    let purpose = v1::Purpose::from_model(&Purpose::Corosync(0));
+    let mut paths = trace(fixture, from, Some(to)).paths.into_iter();
+    paths.find(|it| it.purposes.contains(&purpose)).unwrap()
 }
 
-fn labels(elements: &[Element]) -> String {
-    Vec::from_iter(elements.iter().map(Element::to_string)).join(", ")
+fn labels(subjects: &[Subject]) -> String {
+    Vec::from_iter(subjects.iter().map(|it| it.label.as_str())).join(", ")
+}
+
+fn is_no_fault(state: State) -> bool {
+    matches!(state, Absent | Working | Assumed)
 }
 
 #[test]
@@ -81,10 +91,10 @@ fn healthy_layouts_work_everywhere() {
         let overview = overview(&fixture);
         assert!(!overview.networks.is_empty() && !overview.guest_vlans.is_empty());
         for network in &overview.networks {
-            assert_eq!(network.state, Some(Working), "{network:#?}");
+            assert_eq!(network.state(), Working, "{network:#?}");
         }
         for vlan in &overview.guest_vlans {
-            assert_eq!(vlan.state, Some(Working), "{vlan:#?}");
+            assert_eq!(vlan.state(), Working, "{vlan:#?}");
         }
     }
 }
@@ -92,7 +102,7 @@ fn healthy_layouts_work_everywhere() {
 #[test]
 fn purposes_with_the_same_way_are_one_network() {
     let overview = overview(&separate());
-    let names = Vec::from_iter(overview.networks.iter().map(Network::name));
+    let names = Vec::from_iter(overview.networks.iter().map(|it| it.name.as_str()));
     let expected = [
         "corosync link 0",
         "corosync link 1, management (vmbr0) and storage pbs",
@@ -110,9 +120,11 @@ fn attachment_has_bond_speed_mtu_vlan_and_switch_port() {
         value(&mut report.lldp)[0].port = Some("Ethernet2".to_owned());
     });
     let it = attachment(&fixture, &nas(), "pve-02");
-    assert_eq!(it.address, Some(ip("10.40.0.2")));
+    assert_eq!(it.address.as_deref(), Some("10.40.0.2"));
     assert_eq!(it.vlans, [40]);
-    assert_eq!(it.narrowest, Some((iface("bond0.40"), 9_000)));
+    assert_eq!(it.mtu_bytes, Some(9_000));
+    let path = trace(&fixture, "pve-02", Some("nas")).paths.remove(0);
+    assert_eq!(path.narrowest.unwrap().label, "pve-02/bond0.40");
     let bond = it.bond.unwrap();
     assert_eq!(bond.mode.as_deref(), Some("802.3ad"));
     assert_eq!(bond.has_lacp_partner, Some(true));
@@ -126,7 +138,7 @@ fn attachment_has_bond_speed_mtu_vlan_and_switch_port() {
 fn standby_and_unused_ports_are_no_faults() {
     let fixture = trunk(ACTIVE_BACKUP);
     let ports = attachment(&fixture, &nas(), "pve-01").ports;
-    assert!(ports.iter().all(|port| port.state <= Some(State::Assumed)));
+    assert!(ports.iter().all(|port| is_no_fault(port.state())));
     assert_eq!((ports[0].is_standby, ports[1].is_standby), (false, true));
     let overview = overview(&fixture);
     let unused = overview.nodes[0].unused_ports.iter();
@@ -138,7 +150,7 @@ fn standby_and_unused_ports_are_no_faults() {
 fn spare_card_without_a_cable_is_not_broken() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     pull(&mut fixture, "pve-01", "nic3");
-    assert_eq!(overview(&fixture).nodes[0].unused_ports[1].state, None);
+    assert_eq!(overview(&fixture).nodes[0].unused_ports[1].state(), Absent);
 }
 
 fn hang(fixture: &mut ClusterFixture, node: &str, card: &str) {
@@ -151,10 +163,7 @@ fn hung_card_is_broken_and_no_redundancy() {
     let mut fixture = separate();
     hang(&mut fixture, "pve-01", "nic2");
     let shown = attachment(&fixture, &nas(), "pve-01");
-    assert_eq!(
-        (shown.state, shown.ports[0].state),
-        (Some(Broken), Some(Broken))
-    );
+    assert_eq!((shown.state(), shown.ports[0].state()), (Broken, Broken));
     assert_eq!(shown.problems, ["nic2 hangs"]);
 
     let mut fixture = trunk(LACP);
@@ -168,13 +177,13 @@ fn pulled_cable_degrades_a_bond_and_breaks_a_single_port() {
     let mut fixture = trunk(LACP);
     pull(&mut fixture, "pve-03", "nic1");
     let it = attachment(&fixture, &nas(), "pve-03");
-    assert_eq!((it.state, it.ports[1].speed_mbps), (Some(Degraded), None));
+    assert_eq!((it.state(), it.ports[1].speed_mbps), (Degraded, None));
     assert_eq!(it.problems, ["nic1 is down"]);
-    assert_eq!(attachment(&fixture, &nas(), "pve-02").state, Some(Working));
+    assert_eq!(attachment(&fixture, &nas(), "pve-02").state(), Working);
 
     let mut fixture = separate();
     pull(&mut fixture, "pve-03", "nic2");
-    assert_eq!(network(&overview(&fixture), &nas()).state, Some(Broken));
+    assert_eq!(network(&overview(&fixture), &nas()).state(), Broken);
 }
 
 #[test]
@@ -184,8 +193,8 @@ fn port_outside_the_aggregator_is_named() {
         value(&mut report.bonds)[0].slaves[1].aggregator_id = Some(2);
     });
     let it = attachment(&fixture, &Purpose::Corosync(0), "pve-01");
-    assert_eq!(it.state, Some(Degraded));
-    assert_eq!(it.ports[1].state, Some(Degraded));
+    assert_eq!(it.state(), Degraded);
+    assert_eq!(it.ports[1].state(), Degraded);
     assert_eq!(it.problems, ["bond0 does not aggregate eno2"]);
 }
 
@@ -206,7 +215,7 @@ fn failure_beyond_the_node_is_not_shown_as_working() {
     ];
     for (purpose, node) in cases {
         let it = attachment(&fixture, &purpose, node);
-        assert_eq!((it.state, it.problems.len()), (Some(Broken), 1), "{it:#?}");
+        assert_eq!((it.state(), it.problems.len()), (Broken, 1), "{it:#?}");
     }
 }
 
@@ -218,7 +227,7 @@ fn silent_node_keeps_its_ports_but_not_its_state() {
         .connection("pve-02", ConnectionState::Silent)
         .advance_s(600);
     let it = attachment(&fixture, &nas(), "pve-02");
-    assert_eq!((it.state, it.ports.len()), (Some(Unknown), 2));
+    assert_eq!((it.state(), it.ports.len()), (Unknown, 2));
     assert_eq!(it.ports[0].switch.as_deref(), Some("sw-a"));
     let overview = overview(&fixture);
     let times = Vec::from_iter(overview.nodes.iter().map(|it| it.last_read_unix_ms));
@@ -241,7 +250,7 @@ fn grid_shows_where_a_stopped_guest_could_run() {
     let row = |bridge, tag| grid_row(&overview, bridge, tag);
     assert_eq!(row("vmbr0", Some(30)), [Working; 3]);
     assert_eq!(row("vmbr0", Some(31)), [Assumed, Broken, Assumed]);
-    assert_eq!(guest_vlan(&overview, "dmz", None).state, None);
+    assert_eq!(guest_vlan(&overview, "dmz", None).state(), Absent);
 }
 
 #[test]
@@ -267,12 +276,12 @@ fn fault_of_one_vlan_leaves_the_others_alone() {
 
     let overview = overview(&fixture);
     for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
-        let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
-        let degraded = cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)));
+        let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.iter();
+        let degraded = cells.map(|cell| usize::from(cell.state() == Degraded));
         assert_eq!(Vec::from_iter(degraded), expected);
     }
-    let mut storage = network(&overview, &nas()).attachments.values();
-    assert!(storage.all(|attachment| attachment.state <= Some(State::Assumed)));
+    let mut storage = network(&overview, &nas()).attachments.iter();
+    assert!(storage.all(|attachment| is_no_fault(attachment.state())));
 }
 
 #[test]
@@ -288,7 +297,7 @@ fn failed_test_breaks_a_vlan_only_at_the_active_port() {
             let row = |tag: u16| grid_row(&overview, "vmbr0", Some(tag));
             assert_eq!(row(tag), [Working, state, Working], "{tag} {card}");
             assert_eq!(row(other), [Working; 3]);
-            assert_eq!(network(&overview, &nas()).state, Some(Working));
+            assert_eq!(network(&overview, &nas()).state(), Working);
         }
     }
 }
@@ -303,7 +312,7 @@ fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
         }
     });
     let it = attachment(&fixture, &nas(), "pve-02");
-    assert_eq!(it.state, Some(Degraded));
+    assert_eq!(it.state(), Degraded);
     assert_eq!(
         it.problems,
         ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
@@ -335,7 +344,7 @@ fn vlan_lost_at_a_bond_or_between_switches_is_shown() {
 fn one_node_is_shown_with_the_vlans_of_all_guests() {
     let mut fixture = trunk(LACP);
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
-    let of_node = |name| Overview::of_node(&fixture.scene(), name);
+    let of_node = |name| networks_of_node(&fixture.scene(), name);
     let overview = of_node("pve-03").unwrap();
     assert_eq!(grid_row(&overview, "vmbr0", Some(31)), [Assumed]);
     assert_eq!(
@@ -348,18 +357,18 @@ fn one_node_is_shown_with_the_vlans_of_all_guests() {
 fn bond_over_two_switches_is_redundant_until_a_cable_is_pulled() {
     let mut fixture = trunk(LACP);
     let route = link_0(&fixture, "pve-01", "pve-03");
-    assert_eq!((route.state, route.single_points.len()), (Working, 0));
+    assert_eq!((route.state(), route.single_points.len()), (Working, 0));
     assert_eq!(labels(&route.via), "switch sw-a, switch sw-b");
     assert_eq!(route.redundant.len(), 6);
 
     pull(&mut fixture, "pve-03", "nic1");
     let route = link_0(&fixture, "pve-01", "pve-03");
-    assert_eq!(route.state, Degraded);
+    assert_eq!(route.state(), Degraded);
     assert_eq!(labels(&route.single_points), "pve-03/nic0, switch sw-a");
 
     pull(&mut fixture, "pve-03", "nic0");
     let route = link_0(&fixture, "pve-01", "pve-03");
-    assert_eq!((route.state, route.redundant.len()), (Broken, 0));
+    assert_eq!((route.state(), route.redundant.len()), (Broken, 0));
 }
 
 #[test]
@@ -377,9 +386,10 @@ fn smallest_mtu_can_be_at_the_far_end() {
     fixture.edit("pve-03", |report| {
         link(report, "nic1").mtu_bytes = Some(1_400);
     });
-    let narrowest = link_0(&fixture, "pve-01", "pve-03").narrowest;
+    let route = link_0(&fixture, "pve-01", "pve-03");
     let port = Element::Iface(name("pve-03"), iface("nic1"));
-    assert_eq!(narrowest, Some((port, 1_400)));
+    assert_eq!(route.narrowest, Some(Subject::from_model(&port)));
+    assert_eq!(route.mtu_bytes, Some(1_400));
 }
 
 #[test]
@@ -387,12 +397,12 @@ fn corosync_overrules_a_path_that_looks_whole() {
     let mut fixture = separate();
     disconnect(&mut fixture, 0, |one, other| (one, other) == (3, 1));
     let route = link_0(&fixture, "pve-01", "pve-03");
-    assert_eq!(route.state, Broken);
+    assert_eq!(route.state(), Broken);
     assert_eq!(
         route.problems,
         ["link 0 from pve-03 to pve-01 is disconnected"]
     );
-    assert_ne!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
+    assert_ne!(link_0(&fixture, "pve-01", "pve-02").state(), Broken);
 }
 
 #[test]
@@ -418,12 +428,12 @@ fn guest_is_traced_to_its_storage() {
         traced.title,
         "vm:102 on pve-02 to its storages and networks"
     );
+    assert_eq!(traced.paths[..1], trace(&fixture, "102", Some("nas")).paths);
+    let route = &traced.paths[0];
     assert_eq!(
-        traced.routes[..1],
-        trace(&fixture, "102", Some("nas")).routes
+        (route.state(), &route.servers),
+        (Working, &vec![ip(NAS).to_string()])
     );
-    let route = &traced.routes[0];
-    assert_eq!((route.state, &route.servers), (Working, &vec![ip(NAS)]));
     assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
 }
 
@@ -431,9 +441,9 @@ fn guest_is_traced_to_its_storage() {
 fn path_from_a_silent_node_is_unknown() {
     let mut fixture = separate();
     fixture.connection("pve-02", ConnectionState::Silent);
-    let to_storage = trace(&fixture, "102", None).routes.remove(0);
+    let to_storage = trace(&fixture, "102", None).paths.remove(0);
     for route in [to_storage, link_0(&fixture, "pve-01", "pve-02")] {
-        assert_eq!((route.state, route.redundant.len()), (Unknown, 0));
+        assert_eq!((route.state(), route.redundant.len()), (Unknown, 0));
     }
 }
 
@@ -441,7 +451,7 @@ fn path_from_a_silent_node_is_unknown() {
 fn unknown_ends_are_errors() {
     let fixture = separate();
     let error = |from, to| {
-        let traced = Trace::new(&fixture.scene(), from, Some(to));
+        let traced = super::trace(&fixture.scene(), from, Some(to));
         traced.unwrap_err().to_string()
     };
     assert_eq!(
@@ -460,7 +470,7 @@ fn cut_cable_of_a_routed_mesh_breaks_one_pair() {
     let mut fixture = layout(3, &format!("{STOCK}{ROUTED}"), &["10.15.0"], &["sw-m"]);
     pull(&mut fixture, "pve-01", "nic1");
     pull(&mut fixture, "pve-02", "nic2");
-    assert_eq!(link_0(&fixture, "pve-01", "pve-02").state, Broken);
+    assert_eq!(link_0(&fixture, "pve-01", "pve-02").state(), Broken);
     let whole = link_0(&fixture, "pve-01", "pve-03");
     assert_eq!(labels(&whole.single_points), "pve-01/nic2, pve-03/nic1");
 }
@@ -469,7 +479,8 @@ fn cut_cable_of_a_routed_mesh_breaks_one_pair() {
 fn open_vswitch_is_traced_to_its_ports() {
     let it = attachment(&open_vswitch(), &Purpose::Corosync(0), "pve-01");
     assert_eq!(it.vlans, [20]);
-    assert!(it.uses(&iface("bond0")) && it.ports.len() == 2, "{it:#?}");
+    let has_bond = it.interfaces.iter().any(|above| above.name == "bond0");
+    assert!(has_bond && it.ports.len() == 2, "{it:#?}");
 }
 
 /// Turns the storage `nas` into one without a server.
@@ -485,8 +496,9 @@ fn without_server(kind: &StorageKind) -> ClusterFixture {
 #[test]
 fn local_storage_needs_no_path() {
     let traced = trace(&without_server(&StorageKind::Zfs), "102", None);
-    let route = &traced.routes[0];
-    assert_eq!((route.state, route.ends.len()), (Working, 0));
+    let route = &traced.paths[0];
+    assert_eq!(route.state(), Working);
+    assert_eq!((&route.source, &route.destination), (&None, &None));
 }
 
 #[test]
@@ -504,27 +516,29 @@ fn path_to_ceph_has_the_smallest_mtu_of_all_nodes() {
     fixture.edit("pve-03", |report| {
         link(report, "nic2").mtu_bytes = Some(1_500);
     });
-    let route = trace(&fixture, "102", None).routes.remove(0);
+    let route = trace(&fixture, "102", None).paths.remove(0);
     assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
     let port = Element::Iface(name("pve-03"), iface("nic2"));
-    assert_eq!(route.narrowest, Some((port, 1_500)));
+    assert_eq!(route.narrowest, Some(Subject::from_model(&port)));
+    assert_eq!(route.mtu_bytes, Some(1_500));
 }
 
 #[test]
 fn guest_is_traced_into_its_own_network() {
     let mut fixture = trunk(LACP);
-    let route = trace(&fixture, "102", None).routes.remove(1);
-    assert_eq!(route.name(), "guest VLAN 30 on vmbr0");
-    assert_eq!((route.state, &route.ends[0].1.vlans), (Working, &vec![30]));
+    let route = trace(&fixture, "102", None).paths.remove(1);
+    assert_eq!(route.name, "guest VLAN 30 on vmbr0");
+    assert_eq!(route.state(), Working);
+    assert_eq!(route.source.unwrap().vlans, [30]);
     assert_eq!(labels(&route.via), "switch sw-a, switch sw-b");
 
     pull(&mut fixture, "pve-02", "nic1");
-    let route = trace(&fixture, "102", None).routes.remove(1);
-    assert_eq!(route.state, Degraded);
+    let route = trace(&fixture, "102", None).paths.remove(1);
+    assert_eq!(route.state(), Degraded);
     assert_eq!(labels(&route.single_points), "pve-02/nic0, switch sw-a");
 
     fixture.edit("pve-02", |report| card(report).is_unplugged = true);
-    assert_eq!(trace(&fixture, "102", None).routes.len(), 1);
+    assert_eq!(trace(&fixture, "102", None).paths.len(), 1);
 }
 
 #[test]
@@ -535,8 +549,8 @@ fn stopped_guest_shows_the_vlan_that_it_would_lack() {
         value(&mut report.guests).here[0].running = Some(false);
     });
 
-    let route = trace(&fixture, "102", None).routes.remove(1);
-    assert_eq!(route.state, Broken, "{route:#?}");
+    let route = trace(&fixture, "102", None).paths.remove(1);
+    assert_eq!(route.state(), Broken, "{route:#?}");
 }
 
 /// Returns a cluster whose only echo tests are those between the nodes in the storage network.
@@ -564,14 +578,14 @@ fn echoes_are_grouped_by_subnet_and_overlay() {
 
     let mut shown = Vec::new();
     for network in overview(&fixture).measured {
-        let (name, subnet) = (network.name(), network.subnet);
-        shown.push(format!("{name} {subnet:?} {}", network.echoes.len()));
+        let (name, subnet) = (network.name, network.subnet);
+        shown.push(format!("{name} {subnet:?} {}", network.paths.len()));
     }
     assert_eq!(
         shown,
         [
-            "corosync link 1, management and storage pbs Some(10.10.0.0/24) 1",
-            "storage nas Some(10.40.0.0/24) 7",
+            "corosync link 1, management and storage pbs Some(\"10.10.0.0/24\") 1",
+            "storage nas Some(\"10.40.0.0/24\") 7",
             "guest network vnet1 None 1",
             "other addresses None 1",
         ]
@@ -581,8 +595,8 @@ fn echoes_are_grouped_by_subnet_and_overlay() {
 #[test]
 fn one_node_has_the_echoes_from_and_to_it() {
     let fixture = with_storage_echoes();
-    let overview = Overview::of_node(&fixture.scene(), "pve-03").unwrap();
-    assert_eq!(overview.measured[0].echoes.len(), 4);
+    let overview = networks_of_node(&fixture.scene(), "pve-03").unwrap();
+    assert_eq!(overview.measured[0].paths.len(), 4);
 }
 
 #[test]
@@ -590,9 +604,9 @@ fn silent_node_has_no_figures() {
     let mut fixture = with_storage_echoes();
     fixture.connection("pve-02", ConnectionState::Silent);
 
-    let echoes = overview(&fixture).measured.remove(0).echoes;
+    let echoes = overview(&fixture).measured.remove(0).paths;
     assert_eq!(echoes.len(), 4);
-    assert!(echoes.iter().all(|(node, _)| node.as_str() != "pve-02"));
+    assert!(echoes.iter().all(|echo| echo.node != "pve-02"));
 }
 
 #[test]
@@ -608,6 +622,70 @@ fn attachment_has_its_subnet_and_error_counters() {
     });
 
     let shown = attachment(&fixture, &nas(), "pve-01");
-    assert_eq!(shown.subnet, "10.40.0.0/24".parse().ok());
-    assert_eq!(shown.ports[0].errors, [("rx_crc_errors", 7)]);
+    assert_eq!(shown.subnet.as_deref(), Some("10.40.0.0/24"));
+    let errors = shown.ports[0].errors.iter();
+    let errors = Vec::from_iter(errors.map(|it| (it.name.as_str(), it.count)));
+    assert_eq!(errors, [("rx_crc_errors", 7)]);
+}
+
+#[test]
+fn missed_frames_are_an_error_counter() {
+    let mut fixture = separate();
+    add_traffic(&mut fixture, "pve-01", "nic2", 1_000, 70);
+    add_traffic(&mut fixture, "pve-02", "nic2", 1_000, 0);
+
+    let scene = fixture.scene();
+    let mut response = networks(&scene);
+    add_missed_frames(&mut response, &scene);
+
+    let table = crate::layout::network::error_counters(&response).unwrap();
+    let cells = table.rows.iter().flat_map(|row| &row.cells).flatten();
+    assert_eq!(table.heads, ["Port", "rx_missed"]);
+    assert_eq!(
+        Vec::from_iter(cells.map(|line| &line.text)),
+        ["pve-01 nic2", "70"]
+    );
+}
+
+#[test]
+fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
+    let mut fixture = stock(3);
+    migrate_by_ha(&mut fixture);
+    fixture.edit("pve-01", |report| {
+        card(report).trunks = vec![std::ops::RangeInclusive::new(31, 31)]
+    });
+
+    let grid = overview(&fixture).guest_vlans;
+    assert!(grid.iter().all(|row| row.tag != Some(31)));
+}
+
+#[test]
+fn missing_vlan_of_a_guests_trunk_is_broken() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-03", |report| {
+        (card(report).vlan, card(report).trunks) = (None, vec![30..=30, 99..=99]);
+    });
+
+    let grid = overview(&fixture).guest_vlans;
+    let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
+    assert_eq!(row.state(), Broken);
+}
+
+#[test]
+fn trace_calls_a_switch_redundant_only_if_the_server_can_spare_it() {
+    let route = |fixture: &ClusterFixture| trace(fixture, "pve-01", Some("nas")).paths.remove(0);
+    let switch = |name: &str| Subject::from_model(&Element::Switch(name.to_owned()));
+
+    let mut fixture = trunk(LACP);
+    let unknown = route(&fixture);
+    assert!(!unknown.redundant.contains(&switch("sw-a")));
+    assert_eq!(
+        unknown.unknown_switches,
+        [Subject::from_model(&Element::Storage("nas".into()))]
+    );
+
+    declare_servers(&mut fixture, "sw-a", &["nas"]);
+    let known = route(&fixture);
+    assert_eq!(known.single_points, [switch("sw-a")]);
+    assert!(known.redundant.contains(&switch("sw-b")));
 }

@@ -4,72 +4,66 @@ use std::sync::Arc;
 
 use core::net::IpAddr;
 
-use ipnet::IpNet;
-
 use super::measured::subnet_of;
-use super::port::Port;
-use crate::scene::Scene;
+use super::port::port_message;
+use crate::convert::state::state_to_proto;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::purpose::Purpose;
 use health::state::{Health, State};
 use health::topology::{Basis, Need, Path, Reporter, Topology};
 use health::world::Bond;
+use judge::scene::Scene;
+use proto::v1;
 
-/// All paths of one need, side by side.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Attachment {
+/// All paths of one need, side by side: the message, and the values that others compute with.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(in crate::convert) struct Attachment {
+    pub message: v1::Attachment,
     pub state: Option<State>,
-    pub address: Option<IpAddr>,
-    pub subnet: Option<IpNet>,
-    /// The interfaces above the ports, from the top down, each with its MTU.
-    pub interfaces: Vec<(IfaceName, Option<u32>)>,
-    /// The VLAN tags on the cable.
-    pub vlans: Vec<u16>,
-    /// For a guests' bridge that filters VLANs: the first and last id of each range on its uplink.
-    pub allowed_vlans: Vec<(u16, u16)>,
+    /// The names of the message's ports, in their order.
+    pub port_names: Vec<IfaceName>,
     /// The interface with the smallest MTU, and that MTU.
     pub narrowest: Option<(IfaceName, u32)>,
-    pub bond: Option<Bond>,
-    pub ports: Vec<Port>,
-    pub is_internal: bool,
-    /// The reasons for the state.
-    pub problems: Vec<String>,
 }
 
 impl Attachment {
-    /// Returns the attachment of a node whose interfaces are unknown.
-    pub(super) fn unknown() -> Self {
+    /// Returns an attachment without interfaces.
+    pub(super) fn new(node: &NodeName, state: Option<State>) -> Self {
         Self {
-            state: Some(State::Unknown),
+            message: v1::Attachment {
+                node: node.to_string(),
+                state: state_to_proto(state),
+                ..v1::Attachment::default()
+            },
+            state,
             ..Self::default()
         }
     }
 
     /// Returns the topmost interface, or else the first port.
-    pub(super) fn top(&self) -> Option<&IfaceName> {
-        match self.interfaces.first() {
-            Some((name, _)) => Some(name),
-            None => Some(&self.ports.first()?.name),
+    pub(super) fn top(&self) -> Option<&str> {
+        match self.message.interfaces.first() {
+            Some(interface) => Some(&interface.name),
+            None => Some(self.port_names.first()?.as_str()),
         }
     }
 
-    /// Whether the interface is one of this attachment's ports, or lies above them.
-    pub(super) fn uses(&self, name: &IfaceName) -> bool {
-        self.interfaces
-            .iter()
-            .any(|(interface, _)| interface == name)
-            || self.has_port(name)
+    pub(super) fn ports(&self) -> impl Iterator<Item = (&IfaceName, &v1::NetworkPort)> {
+        self.port_names.iter().zip(&self.message.ports)
     }
 
-    pub(super) fn has_port(&self, name: &IfaceName) -> bool {
-        self.ports.iter().any(|port| port.name == *name)
+    /// Whether the interface is one of this attachment's ports, or lies above them.
+    fn uses(&self, name: &IfaceName) -> bool {
+        let mut interfaces = self.message.interfaces.iter();
+        interfaces.any(|interface| interface.name == name.as_str())
+            || self.port_names.contains(name)
     }
 }
 
 /// Everything that attachments are built from.
 #[derive(Debug)]
-pub struct Survey<'a> {
+pub(in crate::convert) struct Survey<'a> {
     pub health: Arc<Health<'a>>,
     pub topology: Arc<Topology>,
     /// Sorted by name.
@@ -77,7 +71,7 @@ pub struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    pub fn new(scene: &Scene<'a>) -> Self {
+    pub(in crate::convert) fn new(scene: &Scene<'a>) -> Self {
         let health = Arc::clone(scene.health());
         let nodes = health.world.enrolled();
 
@@ -90,7 +84,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    pub fn node(&self, name: &str) -> Option<&Reporter<'a>> {
+    pub(in crate::convert) fn node(&self, name: &str) -> Option<&Reporter<'a>> {
         self.nodes.iter().find(|node| node.name().as_str() == name)
     }
 
@@ -103,34 +97,22 @@ impl<'a> Survey<'a> {
     }
 
     /// Describes a need of the node. With a `peer`, the direct paths to other nodes are left out.
-    pub fn attachment(
+    pub(in crate::convert) fn attachment(
         &self,
         node: &Reporter<'_>,
         need: &Need,
         peer: Option<&NodeName>,
     ) -> Attachment {
-        let mut attachment = self.attachment_from_paths(node, need, &shown_paths(need, peer));
         let status = self.health.traced_need_status(node.name(), need);
-        attachment.state = status.state_if_present();
+        let mut attachment = Attachment::new(node.name(), status.state_if_present());
 
         // The views say once that a node does not report, and not for each of its networks.
-        if !self.is_current(node.name()) {
-            return attachment;
+        if self.is_current(node.name()) {
+            attachment.message.problems = status.reasons().into_iter().map(str::to_owned).collect();
         }
-        attachment.problems = status.reasons().into_iter().map(str::to_owned).collect();
 
-        attachment
-    }
-
-    /// Collects the interfaces, ports, VLANs and address of these paths, without their state.
-    fn attachment_from_paths(
-        &self,
-        node: &Reporter<'_>,
-        need: &Need,
-        paths: &[&Path],
-    ) -> Attachment {
-        let mut attachment = Attachment::default();
-        for path in paths {
+        let paths = shown_paths(need, peer);
+        for path in &paths {
             self.add_path(&mut attachment, node, path);
         }
 
@@ -139,18 +121,23 @@ impl<'a> Survey<'a> {
             .iter()
             .filter_map(|stack| stack.narrowest.clone())
             .min_by_key(|(_, mtu)| *mtu);
-        attachment.is_internal = !stacks.is_empty() && stacks.iter().all(|stack| stack.is_internal);
-        attachment.bond = stacks
+        attachment.message.mtu_bytes = attachment.narrowest.as_ref().map(|(_, mtu)| *mtu);
+        attachment.message.is_internal =
+            !stacks.is_empty() && stacks.iter().all(|stack| stack.is_internal);
+        attachment.message.bond = stacks
             .iter()
             .flat_map(|stack| &stack.through)
-            .find_map(|name| Bond::find(node, name));
+            .find_map(|name| Bond::find(node, name))
+            .map(bond_message);
 
         if matches!(need.purpose, Purpose::Guests { .. }) {
-            attachment.allowed_vlans = allowed_vlans(node, &attachment);
+            attachment.message.allowed_vlans = allowed_vlans(node, &attachment);
         } else {
             let top = stacks.iter().find_map(|stack| stack.top());
-            attachment.address = need.address.or_else(|| global_address(node, top?));
-            attachment.subnet = attachment.address.and_then(|own| subnet_of(node, own));
+            let address = need.address.or_else(|| global_address(node, top?));
+            let subnet = address.and_then(|own| subnet_of(node, own));
+            attachment.message.address = address.map(|address| address.to_string());
+            attachment.message.subnet = subnet.map(|subnet| subnet.to_string());
         }
 
         attachment
@@ -159,22 +146,25 @@ impl<'a> Survey<'a> {
     fn add_path(&self, attachment: &mut Attachment, node: &Reporter<'_>, path: &Path) {
         for name in &path.stack.through {
             if !attachment.uses(name) {
-                let mtu = node.link(name).and_then(|link| link.mtu_bytes);
-                attachment.interfaces.push((name.clone(), mtu));
+                attachment.message.interfaces.push(v1::AttachedInterface {
+                    name: name.to_string(),
+                    mtu_bytes: node.link(name).and_then(|link| link.mtu_bytes),
+                });
             }
         }
 
         for port in &path.stack.ports {
-            if !attachment.has_port(&port.name) {
-                attachment.ports.push(Port {
+            if !attachment.port_names.contains(&port.name) {
+                attachment.port_names.push(port.name.clone());
+                attachment.message.ports.push(v1::NetworkPort {
                     is_standby: port.is_standby || path.is_backup,
-                    ..Port::new(self, node, &port.name)
+                    ..port_message(self, node, &port.name)
                 });
             }
         }
 
         for vlan in &path.stack.vlans {
-            add_once(&mut attachment.vlans, vlan.get());
+            add_once(&mut attachment.message.vlans, vlan.get().into());
         }
     }
 }
@@ -194,12 +184,26 @@ fn shown_paths<'a>(need: &'a Need, peer: Option<&NodeName>) -> Vec<&'a Path> {
     paths
 }
 
+fn bond_message(bond: Bond) -> v1::AttachedBond {
+    v1::AttachedBond {
+        name: bond.name.to_string(),
+        mode: bond.mode,
+        lacp_rate: bond.lacp_rate.as_ref().map(ToString::to_string),
+        has_lacp_partner: bond.has_lacp_partner,
+    }
+}
+
 fn global_address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
     Some(node.link(interface)?.global_addresses().next()?.address)
 }
 
 /// Returns the VLANs of the first uplink that is limited to a list of them.
-fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<(u16, u16)> {
+fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<v1::VlanRange> {
+    let between = |first: u16, last: u16| v1::VlanRange {
+        first: first.into(),
+        last: last.into(),
+    };
+
     for bridge in node.bridges().into_iter().flatten() {
         for port in &bridge.ports {
             if bridge.vlan_filtering == Some(true)
@@ -208,7 +212,7 @@ fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<(u16, u16)
             {
                 return ranges
                     .iter()
-                    .map(|range| (range.first.get(), range.last.get()))
+                    .map(|range| between(range.first.get(), range.last.get()))
                     .collect();
             }
         }
@@ -220,7 +224,7 @@ fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<(u16, u16)
                 && let Some(name) = &port.name
                 && IfaceName::new(name).is_ok_and(|name| attachment.uses(&name))
             {
-                return port.trunks.iter().map(|id| (*id, *id)).collect();
+                return port.trunks.iter().map(|id| between(*id, *id)).collect();
             }
         }
     }

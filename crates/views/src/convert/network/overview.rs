@@ -2,104 +2,99 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::attachment::Survey;
-use super::{Attachment, MeasuredNetwork, Port};
-use crate::scene::Scene;
+use super::attachment::{Attachment, Survey};
+use super::measured::group_echoes;
+use super::port::port_message;
+use crate::convert::state::state_to_proto;
+use crate::convert::{messages, saturating_u32};
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::report::{Facts as _, Family};
 use health::element::purpose::Purpose;
 use health::state::State;
-use health::topology::{Need, Reporter, network_of};
+use health::topology::{Reporter, network_of};
 use health::world::unknown_name::UnknownName;
+use judge::scene::Scene;
+use proto::v1;
 
 /// The maximum number of guest networks that are shown. Each is traced on every node.
 const MAX_GUEST_VLANS: usize = 512;
 /// The maximum number of bridges whose ports are shown.
 const MAX_BRIDGES: usize = 64;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Overview {
-    pub nodes: Vec<OverviewNode>,
-    pub networks: Vec<Network>,
-    pub guest_vlans: Vec<GuestVlan>,
-    pub guest_vlans_omitted: usize,
-    pub measured: Vec<MeasuredNetwork>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OverviewNode {
-    pub name: NodeName,
-    pub is_current: bool,
-    /// When the interfaces were read, if they are known but not current.
-    pub last_read_unix_ms: Option<i64>,
-    pub unused_ports: Vec<Port>,
-}
-
 /// The purposes that take the same way out of each node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Network {
-    pub purposes: Vec<Purpose>,
-    /// The worst state among the nodes that report.
-    pub state: Option<State>,
-    pub attachments: BTreeMap<NodeName, Attachment>,
+struct Network {
+    purposes: Vec<Purpose>,
+    attachments: BTreeMap<NodeName, Attachment>,
 }
 
-/// The network of all guest cards with one bridge and VLAN tag.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GuestVlan {
-    pub bridge: IfaceName,
-    pub tag: Option<u16>,
-    /// The worst state among the nodes that report.
-    pub state: Option<State>,
-    /// The way that a guest has or would have on each node, and the number of guests that use it.
-    pub nodes: BTreeMap<NodeName, (Attachment, usize)>,
+/// Describes the networks of all nodes.
+pub fn networks(scene: &Scene<'_>) -> v1::GetNetworkResponse {
+    describe(&Survey::new(scene), None)
 }
 
-impl Overview {
-    /// Describes all nodes.
-    pub fn new(scene: &Scene<'_>) -> Self {
-        Self::build(&Survey::new(scene), None)
+/// Describes the networks of one node, with the guest networks of the whole cluster.
+pub fn networks_of_node(
+    scene: &Scene<'_>,
+    name: &str,
+) -> Result<v1::GetNetworkResponse, UnknownName> {
+    let survey = Survey::new(scene);
+    let names = survey.nodes.iter().map(Reporter::name);
+    let node = survey.node(name);
+    let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;
+    Ok(describe(&survey, Some(node)))
+}
+
+fn describe<'a>(survey: &Survey<'a>, only: Option<&Reporter<'a>>) -> v1::GetNetworkResponse {
+    let nodes = only.map_or(survey.nodes.as_slice(), std::slice::from_ref);
+    let wanted = guest_purposes(survey);
+    let omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
+    let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
+
+    let mut networks = node_networks(survey, nodes);
+    for network in trace_guest_networks(survey, nodes, &untagged_networks(survey, &wanted)) {
+        // An SDN vnet gets no table if it only repeats the ports of another network.
+        if network.has_port_outside(&networks) || network.is_numbered_bridge() {
+            networks.push(network);
+        }
     }
 
-    /// Describes one node, with the guest networks of the whole cluster.
-    pub fn of_node(scene: &Scene<'_>, name: &str) -> Result<Self, UnknownName> {
-        let survey = Survey::new(scene);
-        let names = survey.nodes.iter().map(Reporter::name);
-        let node = survey.node(name);
-        let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;
-        Ok(Self::build(&survey, Some(node)))
-    }
-
-    fn build<'a>(survey: &Survey<'a>, only: Option<&Reporter<'a>>) -> Self {
-        let nodes = only.map_or(survey.nodes.as_slice(), std::slice::from_ref);
-        let wanted = guest_purposes(survey);
-        let guest_vlans_omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
-        let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
-
-        let mut networks = node_networks(survey, nodes);
-        for bridge in trace_guest_vlans(survey, nodes, &untagged_networks(survey, &wanted)) {
-            // An SDN vnet gets no table if it only repeats the ports of another network.
-            if bridge.has_port_outside(&networks) || is_numbered_bridge(&bridge.bridge) {
-                networks.push(bridge.into_network());
-            }
-        }
-
-        Self {
-            nodes: nodes
-                .iter()
-                .map(|node| overview_node(survey, node, &networks))
-                .collect(),
-            guest_vlans: trace_guest_vlans(survey, nodes, &wanted),
-            guest_vlans_omitted,
-            measured: MeasuredNetwork::collect(survey, only.map(Reporter::name)),
-            networks,
-        }
+    v1::GetNetworkResponse {
+        nodes: nodes
+            .iter()
+            .map(|node| node_message(survey, node, &networks))
+            .collect(),
+        networks: networks
+            .into_iter()
+            .map(|network| network.into_message(survey))
+            .collect(),
+        guest_vlans: guest_vlans(survey, nodes, &wanted),
+        guest_vlans_omitted: saturating_u32(omitted),
+        measured: group_echoes(survey, only.map(Reporter::name)),
     }
 }
 
 impl Network {
-    pub fn name(&self) -> String {
-        network_name(&self.purposes, self.attachments.values())
+    fn into_message(self, survey: &Survey<'_>) -> v1::Network {
+        v1::Network {
+            name: network_name(&self.purposes, self.attachments.values()),
+            purposes: messages(&self.purposes),
+            state: state_to_proto(self.worst_state(survey)),
+            attachments: self
+                .attachments
+                .into_values()
+                .map(|it| it.message)
+                .collect(),
+        }
+    }
+
+    /// Returns the worst state among the nodes that report, or unknown if none reports.
+    fn worst_state(&self, survey: &Survey<'_>) -> Option<State> {
+        self.attachments
+            .iter()
+            .filter(|(node, _)| survey.is_current(node))
+            .map(|(_, attachment)| attachment.state)
+            .max()
+            .unwrap_or(Some(State::Unknown))
     }
 
     /// Whether these attachments are the same as this network's, on all nodes that have both.
@@ -114,20 +109,12 @@ impl Network {
         }
         has_common_node
     }
-}
-
-impl GuestVlan {
-    /// Returns the tag on the cable. An SDN vnet has one although its guests have none.
-    pub fn cable_vlan(&self) -> Option<u16> {
-        let mut nodes = self.nodes.values();
-        nodes.find_map(|(attachment, _)| attachment.vlans.last().copied())
-    }
 
     /// Whether this network has a port, on any node, that none of the `networks` uses.
     fn has_port_outside(&self, networks: &[Network]) -> bool {
-        for (node, (attachment, _)) in &self.nodes {
-            for port in &attachment.ports {
-                if !is_port_in_networks(networks, node, &port.name) {
+        for (node, attachment) in &self.attachments {
+            for port in &attachment.port_names {
+                if !is_port_in_networks(networks, node, port) {
                     return true;
                 }
             }
@@ -135,16 +122,8 @@ impl GuestVlan {
         false
     }
 
-    fn into_network(self) -> Network {
-        let (bridge, vlan) = (self.bridge, self.tag);
-        let nodes = self.nodes.into_iter();
-        Network {
-            purposes: vec![Purpose::Guests { bridge, vlan }],
-            state: self.state,
-            attachments: nodes
-                .map(|(node, (attachment, _))| (node, attachment))
-                .collect(),
-        }
+    fn is_numbered_bridge(&self) -> bool {
+        matches!(self.purposes.as_slice(), [Purpose::Guests { bridge, .. }] if is_numbered_bridge(bridge))
     }
 }
 
@@ -220,28 +199,11 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
             }
             None => networks.push(Network {
                 purposes: vec![purpose.clone()],
-                state: None,
                 attachments,
             }),
         }
     }
-
-    for network in &mut networks {
-        network.state = worst_state(survey, network.attachments.iter());
-    }
     networks
-}
-
-/// Returns the worst state among the attachments of nodes that report, or unknown if none reports.
-fn worst_state<'a>(
-    survey: &Survey<'_>,
-    attachments: impl Iterator<Item = (&'a NodeName, &'a Attachment)>,
-) -> Option<State> {
-    attachments
-        .filter(|(node, _)| survey.is_current(node))
-        .map(|(_, attachment)| attachment.state)
-        .max()
-        .unwrap_or(Some(State::Unknown))
 }
 
 /// Returns the networks of all guests, also of stopped ones.
@@ -299,45 +261,67 @@ fn is_numbered_bridge(name: &IfaceName) -> bool {
 }
 
 /// Traces these guest networks on each node, whether or not a guest uses them there.
-fn trace_guest_vlans(
+fn trace_guest_networks(
     survey: &Survey<'_>,
     nodes: &[Reporter<'_>],
     wanted: &[Purpose],
-) -> Vec<GuestVlan> {
-    let traced: Vec<Vec<Need>> = nodes.iter().map(|node| node.guest_needs(wanted)).collect();
+) -> Vec<Network> {
+    let traced = Vec::from_iter(nodes.iter().map(|node| node.guest_needs(wanted)));
 
+    let mut networks = Vec::new();
+    for (index, purpose) in wanted.iter().enumerate() {
+        let mut attachments = BTreeMap::new();
+        for (node, needs) in nodes.iter().zip(&traced) {
+            let known = survey.topology.graph.need(node.name(), purpose);
+            let attachment = match known.or(needs.get(index)) {
+                Some(need) => survey.attachment(node, need, None),
+                None => Attachment::new(node.name(), Some(State::Unknown)),
+            };
+            attachments.insert(node.name().clone(), attachment);
+        }
+        networks.push(Network {
+            purposes: vec![purpose.clone()],
+            attachments,
+        });
+    }
+    networks
+}
+
+/// Describes how each of these guest networks works on each node, and how many guests use it there.
+fn guest_vlans(
+    survey: &Survey<'_>,
+    nodes: &[Reporter<'_>],
+    wanted: &[Purpose],
+) -> Vec<v1::GuestVlan> {
     // A silent node's last report still lists the guests that HA has since moved away.
     let reported = guests_of_reporting_nodes(survey);
 
     let mut rows = Vec::new();
-    for (index, purpose) in wanted.iter().enumerate() {
-        let Purpose::Guests { bridge, vlan } = purpose else {
+    for network in trace_guest_networks(survey, nodes, wanted) {
+        let [purpose @ Purpose::Guests { bridge, vlan }] = network.purposes.as_slice() else {
             continue;
         };
 
-        let mut cells: BTreeMap<NodeName, (Attachment, usize)> = BTreeMap::new();
-        for (node, needs) in nodes.iter().zip(&traced) {
+        let mut cells = Vec::new();
+        for (node, attachment) in &network.attachments {
             // Only the graph's need lists the guests.
-            let known = survey.topology.graph.need(node.name(), purpose);
-            let cell = match known.or(needs.get(index)) {
-                Some(need) => {
-                    let is_current = survey.is_current(node.name());
-                    let guests = need
-                        .guests
-                        .iter()
-                        .filter(|id| is_current || !reported.contains(*id));
-                    (survey.attachment(node, need, None), guests.count())
-                }
-                None => (Attachment::unknown(), 0),
-            };
-            cells.insert(node.name().clone(), cell);
+            let need = survey.topology.graph.need(node, purpose);
+            let listed = need.into_iter().flat_map(|need| &need.guests);
+            let guests = listed.filter(|id| survey.is_current(node) || !reported.contains(*id));
+            cells.push(v1::GuestVlanNode {
+                node: node.to_string(),
+                state: attachment.message.state,
+                guests: saturating_u32(guests.count()),
+                problems: attachment.message.problems.clone(),
+            });
         }
 
-        let attachments = cells.iter().map(|(node, (own, _))| (node, own));
-        rows.push(GuestVlan {
-            bridge: bridge.clone(),
-            tag: *vlan,
-            state: worst_state(survey, attachments),
+        let mut attachments = network.attachments.values();
+        rows.push(v1::GuestVlan {
+            bridge: bridge.to_string(),
+            tag: vlan.map(u32::from),
+            cable_vlan: attachments.find_map(|it| it.message.vlans.last().copied()),
+            state: state_to_proto(network.worst_state(survey)),
             nodes: cells,
         });
     }
@@ -358,10 +342,10 @@ fn is_port_in_networks(networks: &[Network], node: &NodeName, port: &IfaceName) 
     let mut attachments = networks
         .iter()
         .filter_map(|network| network.attachments.get(node));
-    attachments.any(|attachment| attachment.has_port(port))
+    attachments.any(|attachment| attachment.port_names.contains(port))
 }
 
-fn overview_node(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> OverviewNode {
+fn node_message(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> v1::NetworkNode {
     let (world, name) = (&survey.health.world, node.name());
     let is_current = survey.is_current(name);
 
@@ -376,8 +360,8 @@ fn overview_node(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network])
         last_read_unix_ms = Some(world.now.unix_ms.saturating_sub(age_ms) / 1_000 * 1_000);
     }
 
-    OverviewNode {
-        name: name.clone(),
+    v1::NetworkNode {
+        node: name.to_string(),
         is_current,
         last_read_unix_ms,
         unused_ports: unused_ports(survey, node, networks),
@@ -385,7 +369,11 @@ fn overview_node(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network])
 }
 
 /// Returns the node's ports that none of the networks uses.
-fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> Vec<Port> {
+fn unused_ports(
+    survey: &Survey<'_>,
+    node: &Reporter<'_>,
+    networks: &[Network],
+) -> Vec<v1::NetworkPort> {
     let mut ports = Vec::new();
     let Some(traced) = survey.topology.graph.nodes.get(node.name()) else {
         return ports;
@@ -398,9 +386,9 @@ fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) 
         }
 
         // A spare card without a cable is no element, so it is not broken.
-        let mut port = Port::new(survey, node, name);
-        if port.is_broken() && !elements.contains(name) {
-            port.state = None;
+        let mut port = port_message(survey, node, name);
+        if port.state() == v1::State::Broken && !elements.contains(name) {
+            port.set_state(v1::State::Absent);
         }
         ports.push(port);
     }
