@@ -150,7 +150,7 @@ impl Voters {
         let mut senders = Vec::new();
         let mut previous = None;
         for (node, voter) in &self.voters {
-            let info = voter.node_info().without_sender();
+            let info = voter.node_info().state;
             if previous != Some(info) {
                 senders.push(*node);
             }

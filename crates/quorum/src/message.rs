@@ -13,18 +13,17 @@ pub(crate) struct Flags {
     pub(crate) qdevice_votes: bool,
 }
 
-/// A node's message about itself to everybody in its membership.
+/// What a node says about itself, and what is remembered of each node, also of the local one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NodeInfo {
-    pub(crate) sender: NodeId,
+pub(crate) struct PeerState {
     pub(crate) votes: u32,
     pub(crate) expected_votes: u32,
     pub(crate) flags: Flags,
 }
 
-impl NodeInfo {
-    /// Returns the content without the sender, to find nodes with identical messages.
-    pub(crate) fn without_sender(self) -> (u32, u32, Flags) {
-        (self.votes, self.expected_votes, self.flags)
-    }
+/// A node's message about itself to everybody in its membership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct NodeInfo {
+    pub(crate) sender: NodeId,
+    pub(crate) state: PeerState,
 }

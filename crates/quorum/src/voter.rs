@@ -11,24 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::config::{AutoTieBreaker, QuorumConfig};
-use crate::message::{Flags, NodeInfo};
+use crate::message::{Flags, NodeInfo, PeerState};
 use crate::node_id::NodeId;
 use crate::partition::QuorumReason;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Presence {
-    Member,
-    Leaving,
-}
-
-/// The known state of one node, which may be the local one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct PeerState {
-    presence: Presence,
-    votes: u32,
-    expected_votes: u32,
-    flags: Flags,
-}
 
 /// Whether a recount may lower the votes needed for quorum (corosync's `allow_decrease`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +62,6 @@ impl Voter {
     /// Creates a node that has just started and is alone.
     pub(crate) fn start(id: NodeId, config: &Arc<QuorumConfig>) -> Self {
         let own = PeerState {
-            presence: Presence::Member,
             votes: config.votes.get(&id).copied().unwrap_or(1),
             expected_votes: config.expected_votes,
             flags: Flags {
@@ -168,17 +152,9 @@ impl Voter {
 
     /// Returns the message that this node sends when a membership forms.
     pub(crate) fn node_info(&self) -> NodeInfo {
-        let PeerState {
-            votes,
-            expected_votes,
-            flags,
-            ..
-        } = *self.own_state();
         NodeInfo {
             sender: self.id,
-            votes,
-            expected_votes,
-            flags,
+            state: *self.own_state(),
         }
     }
 
@@ -189,13 +165,12 @@ impl Voter {
 
     /// Handles a message from a node, possibly this one
     /// (`message_handler_req_exec_votequorum_nodeinfo`).
-    pub(crate) fn receive(&mut self, info: NodeInfo) {
-        let old = self.known.get(&info.sender).copied();
+    pub(crate) fn receive(&mut self, message: NodeInfo) {
+        let (sender, info) = (message.sender, message.state);
+        let old = self.known.get(&sender).copied();
         let mut needed = VotesNeeded::NeverFall;
         let mut expect = ExpectedVotes::AsBefore;
-        let mut presence = Presence::Member;
         if info.flags.leaving {
-            presence = Presence::Leaving;
             needed = VotesNeeded::MayFall;
             expect = ExpectedVotes::Members;
         }
@@ -213,18 +188,16 @@ impl Voter {
             self.own_state().expected_votes
         };
         let new = PeerState {
-            presence,
-            votes: info.votes,
             expected_votes,
-            flags: info.flags,
+            ..info
         };
-        self.known.insert(info.sender, new);
+        self.known.insert(sender, new);
 
         if self.last_man_standing && info.votes > 1 {
             self.last_man_standing = false;
             self.is_lms_timer_running = false;
         }
-        if old != Some(new) || info.sender == self.id || info.flags.first {
+        if old != Some(new) || sender == self.id || info.flags.first {
             self.recount(needed, expect);
         }
 
@@ -232,7 +205,7 @@ impl Voter {
         // latest quorum result.
         let stored = self
             .known
-            .get(&info.sender)
+            .get(&sender)
             .map_or(info.flags, |known| known.flags);
         if self.config.wait_for_all && !stored.waits_for_all && stored.quorate {
             self.set_waits_for_all(false);
@@ -287,7 +260,6 @@ impl Voter {
 
     fn own_state(&self) -> &PeerState {
         const FALLBACK: PeerState = PeerState {
-            presence: Presence::Member,
             votes: 0,
             expected_votes: 0,
             flags: Flags {
@@ -308,21 +280,19 @@ impl Voter {
     }
 
     fn present_members(&self) -> impl Iterator<Item = &PeerState> {
-        self.known
-            .values()
-            .filter(|known| known.presence == Presence::Member)
+        self.known.values().filter(|known| !known.flags.leaving)
     }
 
     fn present_ids(&self) -> impl DoubleEndedIterator<Item = NodeId> {
         self.known
             .iter()
-            .filter(|(_, known)| known.presence == Presence::Member)
+            .filter(|(_, known)| !known.flags.leaving)
             .map(|(id, _)| *id)
     }
 
     fn is_member(&self, id: Option<NodeId>) -> bool {
         id.and_then(|id| self.known.get(&id))
-            .is_some_and(|known| known.presence == Presence::Member)
+            .is_some_and(|known| !known.flags.leaving)
     }
 
     fn configured_qdevice_votes(&self) -> u32 {
@@ -354,7 +324,7 @@ impl Voter {
     fn set_expected_of_members(&mut self, votes: u32) {
         if votes > 0 {
             for known in self.known.values_mut() {
-                if known.presence == Presence::Member {
+                if !known.flags.leaving {
                     known.expected_votes = votes;
                 }
             }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{PeerState, Presence, Voter};
+use super::Voter;
 use crate::config::QuorumConfig;
-use crate::message::Flags;
+use crate::message::{Flags, PeerState};
 use crate::node_id::NodeId;
 use crate::observed::ObservedMembership;
 use crate::partition::QuorumReason;
@@ -24,7 +24,6 @@ impl Voter {
         let mut known = BTreeMap::new();
         for (node, votes) in &seen.votes {
             let state = PeerState {
-                presence: Presence::Member,
                 votes: *votes,
                 expected_votes: seen.expected,
                 flags: Flags {
