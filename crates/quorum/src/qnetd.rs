@@ -3,7 +3,6 @@
 //! heuristics are set.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use crate::node_id::NodeId;
 
@@ -40,17 +39,6 @@ impl Algorithm {
             Some("test") => Self::Test,
             Some(_) => Self::Unknown,
         }
-    }
-}
-
-impl fmt::Display for Algorithm {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ffsplit => "ffsplit",
-            Self::Lms => "lms",
-            Self::Test => "test",
-            Self::Unknown => "an algorithm that corosync-qdevice does not know",
-        })
     }
 }
 
