@@ -30,21 +30,16 @@ impl Message {
                 && sanitize_line(&found.subject.to_string()) == self.subject
         });
         let Some(found) = found else {
-            return self.add_age_if_outdated(input.unix_ms);
+            if age_ms >= OUTDATED_MS {
+                self.mark_as_past(&format!("{} ago", format_duration(age_ms)));
+            }
+            return;
         };
 
         self.news = match input.problems.get(self.record) {
             Some(record) if record.is_open() => news_of(record, input, input.findings),
             _ => sanitize_news(&found.news),
         };
-    }
-
-    /// Adds the age to an old message that no finding confirms.
-    fn add_age_if_outdated(&mut self, unix_ms: i64) {
-        let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
-        if age_ms >= OUTDATED_MS && !self.kind.is_end() {
-            self.mark_as_past(&format!("{} ago", format_duration(age_ms)));
-        }
     }
 
     /// Marks a message whose problem ended before it could be sent.
