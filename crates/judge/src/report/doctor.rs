@@ -281,7 +281,6 @@ fn merge_across_nodes(entries: Vec<Entry>) -> Vec<Entry> {
             other_subjects: subjects.collect(),
             effects,
             at: first.at,
-            source: first.source.clone(),
             ..Entry::new(first.section, finding)
         });
     }

@@ -136,11 +136,8 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
             .to_owned(),
         details: found.remarks.clone(),
         guests: super::text::guests(&found.news.hurt),
-        other_subjects: Vec::new(),
         evidence: evidence.collect(),
         step: found.news.step_line(),
-        effects: Vec::new(),
-        at_unix_ms: None,
-        source: None,
+        ..v1::DiagnosisEntry::default()
     }
 }

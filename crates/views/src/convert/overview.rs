@@ -240,14 +240,14 @@ impl<'a> Builder<'a> {
                 .entry(state_inputs)
                 .or_insert_with(|| self.survey.health.state(&Element::Guest(id)));
 
-            let is_container = report.kind == GuestKind::Container;
-            let service = format!("{}:{id}", if is_container { "ct" } else { "vm" });
             guests.push(v1::GuestOverview {
                 id,
-                is_container,
+                is_container: report.kind == GuestKind::Container,
                 name: Guest::new(node.name(), report).name,
                 is_stopped: report.running == Some(false),
-                is_managed: node.ha().map(|ha| ha.service(&service).is_some()),
+                is_managed: node
+                    .ha()
+                    .map(|ha| ha.service(&report.service_id()).is_some()),
                 state: state_to_proto(own_state),
                 harm: self
                     .harms
