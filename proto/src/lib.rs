@@ -13,6 +13,7 @@ pub mod hex;
 mod history;
 pub mod json;
 mod overview;
+pub mod random;
 pub mod redirect;
 pub mod role;
 mod subject;

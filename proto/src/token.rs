@@ -10,7 +10,6 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// The start of a token's text. It contains the format version, to distinguish other versions from
 /// corrupt tokens.
@@ -45,10 +44,7 @@ pub struct JoinToken {
 impl JoinToken {
     /// Creates a token with a random secret.
     pub fn mint(ca: Fingerprint) -> Result<Self, BadToken> {
-        let mut secret = [0; SECRET_BYTES];
-        SystemRandom::new()
-            .fill(&mut secret)
-            .map_err(|_| BadToken::NoRandom)?;
+        let secret = crate::random::bytes().ok_or(BadToken::NoRandom)?;
         Ok(Self { ca, secret })
     }
 

@@ -3,10 +3,9 @@
 use std::process::ExitCode;
 use std::{fs, io};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use clap::Subcommand;
 use facts::name::{IfaceName, enumerated};
-use ring::rand::{SecureRandom as _, SystemRandom};
 
 use crate::host::state_file::StateFile as _;
 use crate::identity::node_paths::{NodePaths, PathArgs};
@@ -66,12 +65,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 /// Returns the lines to print.
 fn enable(place: &NodePaths, ports: &[String]) -> anyhow::Result<Vec<String>> {
     let named = ports.iter().map(|port| IfaceName::new(port.as_str()));
-    let mut setting = Setting {
-        key: [0; 32],
+    let setting = Setting {
+        key: proto::random::bytes().context("cannot get random numbers")?,
         named_ports: named.collect::<Result<_, _>>()?,
     };
-    let filled = SystemRandom::new().fill(&mut setting.key);
-    filled.map_err(|_| anyhow!("cannot get random numbers"))?;
 
     let dir = place.root.join(DROP_IN_DIR);
     let path = dir.join(DROP_IN_FILE);

@@ -15,7 +15,6 @@ use facts::name::{NodeName, without_domain};
 use facts::parse::corosync_conf;
 use facts::text::{BadLine, Unreadable};
 use proto::hex::to_hex;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -32,9 +31,6 @@ const PVE_PROGRAM: &str = "usr/bin/pvecm";
 const CONFS: [&str; 2] = ["etc/pve/corosync.conf", "etc/corosync/corosync.conf"];
 const HOST_NAME: &str = "proc/sys/kernel/hostname";
 const ID_FILE: &str = "cluster-id";
-/// Bit positions of the version and variant fields of a UUID.
-const VERSION_BIT: u32 = 76;
-const VARIANT_BIT: u32 = 60;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MembershipError {
@@ -272,21 +268,9 @@ fn store_id(path: &Path, id: &ClusterId) -> io::Result<()> {
     fs::File::open(dir)?.sync_all()
 }
 
-/// Generates a version 4 UUID (RFC 9562): all but six bits are random.
 fn generate_id() -> Result<ClusterId, MembershipError> {
-    let mut bytes = [0_u8; 16];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| MembershipError::NoRandom)?;
-
-    let number = u128::from_be_bytes(bytes);
-    let number = number & !(0xf << VERSION_BIT | 0xc << VARIANT_BIT);
-    let number = number | 0x4 << VERSION_BIT | 0x8 << VARIANT_BIT;
-
-    let mut text = format!("{number:032x}");
-    for at in [20, 16, 12, 8] {
-        text.insert(at, '-');
-    }
-    ClusterId::new(text).map_err(|_| MembershipError::NoRandom)
+    let uuid = proto::random::uuid().ok_or(MembershipError::NoRandom)?;
+    ClusterId::new(uuid).map_err(|_| MembershipError::NoRandom)
 }
 
 fn comma_separated(names: &[NodeName]) -> String {

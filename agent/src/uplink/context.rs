@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::Serialize;
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -245,9 +244,7 @@ fn empty_range(id: [u8; 16]) -> watch::Receiver<SpoolRange> {
 
 /// Returns 16 random bytes. Errors are ignored: without random numbers, TLS would not work either.
 fn random_bytes() -> [u8; 16] {
-    let mut bytes = [0; 16];
-    let _ = SystemRandom::new().fill(&mut bytes);
-    bytes
+    proto::random::bytes().unwrap_or_default()
 }
 
 #[cfg(test)]

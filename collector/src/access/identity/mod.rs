@@ -27,7 +27,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use rusqlite::TransactionBehavior;
 use rusqlite::types::FromSql;
 use rustls::pki_types::CertificateDer;
@@ -186,7 +185,7 @@ impl Identities {
             return Err(made_already());
         }
 
-        let id = random_uuid()?;
+        let id = proto::random::uuid().ok_or(IdentityError::NoRandom)?;
         let ca = Ca::make(state_dir, &id)?;
         let sql = "INSERT INTO collector VALUES (1, ?1, 1, ?2, ?3, 0, ?4, NULL)";
         changes
@@ -361,27 +360,7 @@ fn create_private_dir(path: &Path) -> Result<(), IdentityError> {
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {
-    let mut bytes = [0; N];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| IdentityError::NoRandom)?;
-    Ok(bytes)
-}
-
-/// A random UUID (RFC 9562, version 4).
-fn random_uuid() -> Result<String, IdentityError> {
-    let mut number = u128::from_be_bytes(random::<16>()?);
-    number = number & !(0xf << 76) | 4 << 76;
-    number = number & !(0x3 << 62) | 2 << 62;
-
-    let digits = format!("{number:032x}");
-    let mut uuid = String::with_capacity(36);
-    for (at, digit) in digits.chars().enumerate() {
-        if [8, 12, 16, 20].contains(&at) {
-            uuid.push('-');
-        }
-        uuid.push(digit);
-    }
-    Ok(uuid)
+    proto::random::bytes().ok_or(IdentityError::NoRandom)
 }
 
 #[cfg(test)]

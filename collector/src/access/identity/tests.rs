@@ -54,7 +54,7 @@ fn enrol(
 #[test]
 fn generated_id_is_a_uuid() {
     for _ in 0..100 {
-        let id = random_uuid().unwrap();
+        let id = proto::random::uuid().unwrap();
         assert!(facts::name::identity::is_uuid(&id), "{id}");
         assert_eq!(id.as_bytes()[14], b'4');
         assert!(b"89ab".contains(&id.as_bytes()[19]), "{id}");
