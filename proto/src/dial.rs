@@ -88,10 +88,15 @@ pub async fn dial_with_peer(
     Ok((channel, peer.get().copied()))
 }
 
+pub fn is_host_and_port(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+}
+
 /// Returns `None` unless `address` is `HOST:PORT`.
 fn parse_endpoint(address: &str) -> Option<Endpoint> {
-    let (host, port) = address.rsplit_once(':')?;
-    if host.is_empty() || port.parse::<u16>().is_err() {
+    if !is_host_and_port(address) {
         return None;
     }
     Endpoint::from_shared(format!("https://{address}")).ok()

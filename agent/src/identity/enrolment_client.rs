@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::name::identity::{Identity, is_uuid};
-use proto::dial::{DialError, dial, tls_error};
+use proto::dial::{DialError, dial, is_host_and_port, tls_error};
 use proto::hex::to_hex;
 use proto::tls::{self, TlsError};
 use proto::token::{JoinToken, fingerprint};
@@ -193,12 +193,6 @@ fn check_addresses(mut announced: Vec<String>) -> Result<Vec<String>, BadAnswer>
 
     announced.truncate(MAX_ADDRESSES);
     Ok(announced)
-}
-
-fn is_host_and_port(address: &str) -> bool {
-    address
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
 fn error_from_status(status: Status) -> ExchangeError {

@@ -23,7 +23,7 @@ use std::time::Duration;
 use facts::report::Fact;
 use facts::shell;
 use facts::text::error_chain;
-use proto::dial::DialError;
+use proto::dial::{DialError, is_host_and_port};
 use proto::fact::ReadFact;
 use proto::tls::{self, TlsError};
 use proto::v1;
@@ -85,10 +85,7 @@ pub(crate) struct ClusterArg {
 }
 
 fn parse_host_port(text: &str) -> Result<String, &'static str> {
-    let is_valid = text
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if is_valid {
+    if is_host_and_port(text) {
         Ok(text.to_owned())
     } else {
         Err("an address is HOST:PORT, as in 192.0.2.10:7460")
