@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use facts::name::NodeName;
 use health::element::Element;
-use judge::check::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
+use judge::check::{Action, Request, Unavailable, Verdict};
 use proto::v1;
 use views::convert::IntoMessage as _;
 use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
@@ -79,18 +79,9 @@ impl Preview {
             None => basis(&self.view, request, NOBODY, self.now, answers).judge(),
         };
 
-        if lacks_only_ceph(&verdict) {
+        if verdict.lacks_only_ceph() {
             return TakeDownAnswer::Ask;
         }
         TakeDownAnswer::Verdict(verdict.into_message())
     }
-}
-
-/// Whether the verdict is UNKNOWN only because Ceph was not asked.
-fn lacks_only_ceph(verdict: &Verdict) -> bool {
-    let mut unknowns = verdict.reasons_for(Answer::Unknown).peekable();
-
-    verdict.answer == Answer::Unknown
-        && unknowns.peek().is_some()
-        && unknowns.all(|reason| reason.kind == ReasonKind::CephNotAsked)
 }

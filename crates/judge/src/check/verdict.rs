@@ -343,6 +343,14 @@ impl Verdict {
             .iter()
             .filter(move |reason| reason.answer == answer)
     }
+
+    /// Whether the answer is UNKNOWN only because nobody has asked Ceph.
+    pub fn lacks_only_ceph(&self) -> bool {
+        let mut missing = self.reasons_for(Answer::Unknown).peekable();
+        self.answer == Answer::Unknown
+            && missing.peek().is_some()
+            && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)
+    }
 }
 
 fn headline(request: &Request, answer: Answer) -> String {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::work::Work;
-use crate::check::{Answer, ReasonKind, Verdict};
+use crate::check::Verdict;
 use crate::finding::{Finding, Severity};
 use crate::maintenance::record::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::maintenance::record::{MaintenanceState, Maintenances};
@@ -150,7 +150,7 @@ impl<'a> Progress<'a> {
             (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
             (Status::Recovering, _) => format!("{count}, waiting for {name}"),
             (Status::Empty, _) => format!("{count}, waiting for the guests of {name}"),
-            (_, Some(verdict)) if !lacks_only_ceph(verdict) => {
+            (_, Some(verdict)) if !verdict.lacks_only_ceph() => {
                 format!("{count}, next {name}: {}", verdict.answer)
             }
             _ => format!("{count}, next {name}"),
@@ -159,14 +159,6 @@ impl<'a> Progress<'a> {
 }
 
 const SILENT: &str = "its agent does not report";
-
-/// Whether the answer is UNKNOWN only because nobody has asked Ceph.
-fn lacks_only_ceph(verdict: &Verdict) -> bool {
-    let mut missing = verdict.reasons_for(Answer::Unknown).peekable();
-    verdict.answer == Answer::Unknown
-        && missing.peek().is_some()
-        && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)
-}
 
 /// Counts the finished nodes: `3 of 8 done, pve-02 skipped`.
 fn describe_count(rollout: &Rollout) -> String {
