@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use facts::network::bridge::fnv1a;
+
 /// A static file, served at the URL that [`crate::html::links::Links::asset`] builds.
 #[derive(Debug)]
 pub struct Asset {
@@ -54,20 +56,11 @@ pub fn all() -> impl Iterator<Item = &'static Asset> {
 impl Asset {
     fn new(stem: &str, ending: &str, content_type: &'static str, bytes: &'static [u8]) -> Self {
         Self {
-            name: format!("{stem}-{:08x}.{ending}", fnv1a_hash(bytes)),
+            name: format!("{stem}-{:08x}.{ending}", fnv1a(bytes)),
             content_type,
             bytes,
         }
     }
-}
-
-/// FNV-1a. It only distinguishes versions of a file and is not a secure hash.
-fn fnv1a_hash(bytes: &[u8]) -> u32 {
-    let mut hash: u32 = 0x811c_9dc5;
-    for byte in bytes {
-        hash = (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-    }
-    hash
 }
 
 #[cfg(test)]
