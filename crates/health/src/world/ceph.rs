@@ -139,7 +139,7 @@ pub fn is_usual(name: &str, check: &HealthCheck) -> bool {
 }
 
 /// Returns the daemons that a `witness` lists for the node `name`.
-pub(crate) fn daemons_on<'a>(witness: &'a FreshNode<'_>, name: &NodeName) -> Vec<&'a Daemon> {
+pub fn daemons_on<'a>(witness: &'a FreshNode<'_>, name: &NodeName) -> Vec<&'a Daemon> {
     let daemons = witness.ceph().and_then(|ceph| ceph.daemons.as_ref());
     let daemons = daemons.into_iter().flatten();
     daemons.filter(|daemon| daemon.is_on(name)).collect()

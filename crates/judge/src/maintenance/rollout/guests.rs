@@ -13,8 +13,8 @@ use crate::scene::Scene;
 use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::proxmox::ceph::DaemonKind;
-use facts::report::Facts as _;
 use health::cluster::FreshNode;
+use health::world::ceph::daemons_on;
 
 /// A running guest of a node that is about to be updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,9 +142,6 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
 
 /// Whether the node is known to have OSDs of Ceph.
 pub fn has_osds(node: &FreshNode<'_>) -> bool {
-    let mut daemons = node
-        .ceph()
-        .into_iter()
-        .flat_map(|ceph| ceph.daemons.iter().flatten());
-    daemons.any(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()))
+    let daemons = daemons_on(node, node.name());
+    daemons.iter().any(|daemon| daemon.kind == DaemonKind::Osd)
 }
