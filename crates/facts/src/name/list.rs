@@ -1,4 +1,4 @@
-//! Abbreviates lists of names: `pve-01..08`.
+//! Groups items, and abbreviates lists of names: `pve-01..08`.
 
 /// Joins names and collapses consecutive ones into ranges: `pve-01..05, pve-07`.
 pub fn listed<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
@@ -16,29 +16,37 @@ pub fn listed<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
     listed.join(", ")
 }
 
+/// Groups items by a key, in the order in which the keys first occur.
+pub fn group_by_key<T, K: PartialEq>(
+    items: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> K,
+) -> Vec<(K, Vec<T>)> {
+    let mut groups: Vec<(K, Vec<T>)> = Vec::new();
+    for item in items {
+        let key = key(&item);
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((key, vec![item])),
+        }
+    }
+    groups
+}
+
 /// Groups lines with the same text, and abbreviates each group's nodes with [`listed`]. `parts`
 /// returns a line's node and text.
 pub fn group_by_words<'a, T>(
     lines: &'a [T],
     parts: impl Fn(&'a T) -> (&'a str, &'a str),
 ) -> Vec<LineGroup<'a, T>> {
-    let mut groups: Vec<LineGroup<'a, T>> = Vec::new();
-    for line in lines {
-        let (_, words) = parts(line);
-        match groups.iter_mut().find(|group| group.words == words) {
-            Some(group) => group.lines.push(line),
-            None => groups.push(LineGroup {
-                nodes: String::new(),
-                words,
-                lines: vec![line],
-            }),
-        }
-    }
-
-    for group in &mut groups {
-        let mut nodes: Vec<&str> = group.lines.iter().map(|&line| parts(line).0).collect();
+    let mut groups = Vec::new();
+    for (words, lines) in group_by_key(lines, |&line| parts(line).1) {
+        let mut nodes: Vec<&str> = lines.iter().map(|&line| parts(line).0).collect();
         nodes.dedup();
-        group.nodes = listed(nodes);
+        groups.push(LineGroup {
+            nodes: listed(nodes),
+            words,
+            lines,
+        });
     }
     groups
 }

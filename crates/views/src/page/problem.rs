@@ -1,6 +1,7 @@
 //! The page of one problem: who is hurt, the cause, the fix, and the events on all nodes.
 
 use askama::Template;
+use facts::name::list::group_by_key;
 use proto::v1::{
     AlertDelivery, ClusterStatus, HistoryEntry, Problem, ProblemFinding, SettingChange,
 };
@@ -8,7 +9,7 @@ use proto::v1::{
 use crate::convert::HasText;
 use crate::html::parts::{self, Symbol};
 use crate::html::region::{Content, Layout, Page, PageContext, Region, Tab};
-use crate::layout::{causes, group_by_key};
+use crate::layout::causes;
 use crate::text;
 
 #[derive(Debug, Template)]

@@ -12,9 +12,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
-use facts::name::list::listed;
+use facts::name::list::{group_by_key, listed};
 use facts::text::error_chain;
-use views::layout::group_by_key;
 
 use super::login::Login;
 use crate::command::maintenance::run::print_status;

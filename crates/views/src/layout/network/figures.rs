@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use facts::name::list::listed;
+use facts::name::list::{group_by_key, listed};
 use facts::text::counted;
 use proto::v1::{EchoPath, EchoResult, MeasuredNetwork};
 
 use super::words::capitalized;
 use crate::Symbol;
-use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 

@@ -1,10 +1,9 @@
 //! The grid of guest VLANs by nodes. Nodes that carry the same VLANs share a column.
 
-use facts::name::list::listed;
+use facts::name::list::{group_by_key, listed};
 
 use super::words::{self, Notes};
 use crate::Symbol;
-use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 use proto::v1::{GetNetworkResponse, GuestVlan, State};

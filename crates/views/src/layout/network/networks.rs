@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::name::list::listed;
+use facts::name::list::{group_by_key, listed};
 use facts::text::counted;
 
 use super::words::{self, Notes, capitalized, number_or_empty};
 use crate::Symbol;
-use crate::layout::group_by_key;
 use crate::layout::item::Item;
 use crate::layout::table::{Row, Table};
 use proto::v1::purpose::Kind;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use crate::Symbol;
-use crate::layout::group_by_key;
 use crate::layout::item::Item;
-use facts::name::list::listed;
+use facts::name::list::{group_by_key, listed};
 use proto::v1::{self, AttachedBond, NetworkPort, State};
 
 pub(super) fn state_line(state: State) -> Item {
