@@ -201,7 +201,10 @@ async fn only_operators_can_mute() {
     let viewer = fixture.person(Role::Viewer, "grafana");
 
     let mut grafana = alerts(&fixture, &viewer).await;
-    check_not_allowed(grafana.mute(mute(1)).await);
+    let refused = grafana.mute(mute(1)).await;
+    let words = refused.as_ref().unwrap_err().message();
+    assert!(words.starts_with("a viewer can only read"), "{words}");
+    check_not_allowed(refused);
     check_not_allowed(grafana.unmute(unmute(1)).await);
     fixture.log.not_allowed("Alerts/Mute", "viewer").await;
 

@@ -181,9 +181,10 @@ pub fn authorize(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Authori
             "this collector does not offer {called}: if it is older than this program, upgrade the collector"
         ))),
         Some(No) if caller == Caller::Viewer && scope_of(Caller::Operator, called) != Some(No) => {
-            Err(Status::permission_denied(
-                "a viewer can only read. Ask an operator to do this, or get an operator's file from `quorate-collector add operator` on the collector's machine",
-            ))
+            // The log takes the refused call from this text.
+            Err(Status::permission_denied(format!(
+                "a viewer can only read. Ask an operator to do this, or get an operator's file from `quorate-collector add operator` on the collector's machine (refused: {called})"
+            )))
         }
         Some(No) => Err(Status::permission_denied(format!(
             "{called} is not allowed for the role {}",
