@@ -12,9 +12,6 @@ use crate::conf::{ConfNode, CorosyncConf, DeviceSection};
 use crate::node_id::NodeId;
 use crate::qnetd::{Algorithm, TieBreaker};
 
-/// From this many votes on, a majority no longer fits into votequorum's eight bits.
-const OVERFLOWING_VOTES: u32 = 510;
-
 /// The effective quorum options of one cluster, identical on every node. Run-time state is in
 /// [`crate::voter::Voter`].
 ///
@@ -51,8 +48,6 @@ pub struct QuorumConfig {
     pub allow_downscale: bool,
     pub expected_votes_tracking: bool,
     pub qdevice: Option<QdeviceConfig>,
-    /// Warnings about settings that corosync logs and does not apply as written.
-    pub notes: Vec<Note>,
 }
 
 /// Selects the half that keeps quorum when exactly half of the votes are left.
@@ -70,65 +65,6 @@ pub struct QdeviceConfig {
     pub votes: u32,
     pub algorithm: Algorithm,
     pub tie_breaker: TieBreaker,
-}
-
-impl QdeviceConfig {
-    fn new(device: &DeviceSection, votes: u32, notes: &mut Vec<Note>) -> Self {
-        let algorithm = Algorithm::from_conf(device.algorithm.as_deref());
-        match algorithm {
-            Algorithm::Unknown => notes.push(Note::UnknownAlgorithm),
-            Algorithm::Test => notes.push(Note::TestAlgorithm),
-            _ => {}
-        }
-        Self {
-            votes,
-            algorithm,
-            tie_breaker: TieBreaker::from_conf(device.tie_breaker.as_deref()),
-        }
-    }
-}
-
-/// A warning: corosync starts, but does not behave as the file says.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Note {
-    #[error("two_node is ignored, because auto_tie_breaker is set too")]
-    TwoNodeIgnored,
-    #[error(
-        "auto_tie_breaker is ignored, because the votes are odd in number and wait_for_all is not set"
-    )]
-    AutoTieBreakerIgnored,
-    #[error(
-        "auto_tie_breaker_node is neither lowest, nor highest, nor a list of node ids: \
-         auto_tie_breaker is ignored"
-    )]
-    AutoTieBreakerNodeUnreadable,
-    #[error("last_man_standing is ignored, because not every node has exactly one vote")]
-    LastManStandingIgnored,
-    #[error(
-        "quorum.provider is not corosync_votequorum: this corosync does not guard quorum at all; \
-         what follows is what it would do with that provider"
-    )]
-    NoProvider,
-    #[error(
-        "the qdevice's algorithm test votes for every partition that asks, so that two can be quorate at once; \
-         set algorithm to ffsplit or lms"
-    )]
-    TestAlgorithm,
-    #[error(
-        "the qdevice's algorithm is unknown to corosync-qdevice: it does not start, and nobody gets its votes; set \
-         algorithm to ffsplit or lms"
-    )]
-    UnknownAlgorithm,
-    #[error(
-        "there are too many votes: the number needed overflows votequorum's eight bits, so far too few give \
-         quorum; give every node one vote"
-    )]
-    TooManyVotes,
-    #[error(
-        "allow_downscale and expected_votes_tracking make corosync ignore quorum.expected_votes; it starts \
-         from the votes of the nodelist"
-    )]
-    ExpectedVotesIgnored,
 }
 
 /// A configuration that corosync rejects, or whose nodes cannot be determined from the file. See
@@ -201,12 +137,6 @@ impl QuorumConfig {
             return Err(BadQuorumConfig::TwoNodeWithDevice);
         }
 
-        let mut notes = Vec::new();
-        if section.provider.as_deref() != Some("corosync_votequorum") {
-            notes.push(Note::NoProvider);
-        }
-        let auto_tie_breaker = read_tie_breaker(conf, &mut notes);
-
         let node_votes = sum_votes(&votes);
         let mut config = Self {
             votes,
@@ -216,18 +146,14 @@ impl QuorumConfig {
             // `wait_for_all` defaults to `two_node`, even if `two_node` is disabled below.
             wait_for_all: section.wait_for_all.unwrap_or(two_node),
             last_man_standing: section.last_man_standing.unwrap_or(false),
-            auto_tie_breaker,
+            auto_tie_breaker: read_tie_breaker(conf),
             allow_downscale,
             expected_votes_tracking: allow_downscale
                 || section.expected_votes_tracking.unwrap_or(false),
             qdevice: None,
-            notes,
         };
 
         config.resolve_tie_breaker_conflicts()?;
-        if config.last_man_standing && config.votes.values().any(|votes| *votes > 1) {
-            config.notes.push(Note::LastManStandingIgnored);
-        }
         if let Some(device) = device {
             config.add_qdevice(device, configured_expected)?;
         }
@@ -236,10 +162,6 @@ impl QuorumConfig {
             // With `expected_votes_tracking`, corosync ignores the configured `expected_votes`. It
             // uses the tracked value instead, which starts at zero.
             config.expected_votes = node_votes;
-            config.notes.push(Note::ExpectedVotesIgnored);
-        }
-        if config.all_votes().max(config.expected_votes) >= OVERFLOWING_VOTES {
-            config.notes.push(Note::TooManyVotes);
         }
         Ok(config)
     }
@@ -250,10 +172,7 @@ impl QuorumConfig {
             return Ok(());
         }
 
-        if self.two_node {
-            self.two_node = false;
-            self.notes.push(Note::TwoNodeIgnored);
-        }
+        self.two_node = false;
 
         let votes = sum_votes(&self.votes);
         if votes % 2 == 1 && !self.wait_for_all {
@@ -261,7 +180,6 @@ impl QuorumConfig {
                 return Err(BadQuorumConfig::TieBreakerWithLastManStanding { votes });
             }
             self.auto_tie_breaker = None;
-            self.notes.push(Note::AutoTieBreakerIgnored);
         }
         Ok(())
     }
@@ -288,14 +206,12 @@ impl QuorumConfig {
             device_votes(device, configured_expected, node_votes, all_have_one)?;
 
         self.expected_votes = expected;
-        self.qdevice = Some(QdeviceConfig::new(device, votes, &mut self.notes));
+        self.qdevice = Some(QdeviceConfig {
+            votes,
+            algorithm: Algorithm::from_conf(device.algorithm.as_deref()),
+            tie_breaker: TieBreaker::from_conf(device.tie_breaker.as_deref()),
+        });
         Ok(())
-    }
-
-    /// Returns the total votes of all nodes and the qdevice.
-    pub fn all_votes(&self) -> u32 {
-        let device = self.qdevice.as_ref().map_or(0, |device| device.votes);
-        sum_votes(&self.votes).saturating_add(device)
     }
 }
 
@@ -377,8 +293,8 @@ fn device_votes(
     }
 }
 
-/// Parses the `auto_tie_breaker` settings. An unreadable node list adds a note and disables it.
-fn read_tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTieBreaker> {
+/// Parses the `auto_tie_breaker` settings. An unreadable node list disables it.
+fn read_tie_breaker(conf: &CorosyncConf) -> Option<AutoTieBreaker> {
     if !conf.quorum.auto_tie_breaker.unwrap_or(false) {
         return None;
     }
@@ -393,7 +309,6 @@ fn read_tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTi
                 .map_while(|word| word.parse::<u32>().ok());
             let ids: Vec<u32> = ids.take_while(|id| *id != 0).collect();
             if ids.is_empty() {
-                notes.push(Note::AutoTieBreakerNodeUnreadable);
                 return None;
             }
             Some(AutoTieBreaker::List(ids))

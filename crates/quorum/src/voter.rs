@@ -363,8 +363,7 @@ impl Voter {
             by_members
         };
 
-        // Truncate to eight bits like votequorum: 256 needed votes become 0. See
-        // `Note::TooManyVotes`.
+        // Truncate to eight bits like votequorum: 256 needed votes become 0.
         #[expect(clippy::cast_possible_truncation)]
         let eight_bits = self.calculate_quorum(target, total, floor) as u8;
         self.quorum = eight_bits;

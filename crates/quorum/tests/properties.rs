@@ -255,7 +255,7 @@ fn partitions_cover_all_running_nodes_and_add_no_votes() {
             .copied()
             .collect();
         let cast: u32 = partitions.iter().map(|part| part.votes).max().unwrap_or(0);
-        seen == running && cast <= cluster.config().all_votes()
+        seen == running && cast <= all_votes(cluster.config())
     });
 }
 
@@ -317,7 +317,7 @@ fn may_split_its_brain(case: &Case) -> bool {
     // also happens without expected_votes if the nodes' votes are odd and the qdevice's votes are
     // set explicitly. A starting node does not expect those until it has seen all nodes.
     let majority = |votes: u32| votes / 2 + 1;
-    let fewer_expected = majority(config.expected_votes) < majority(config.all_votes().max(nodes));
+    let fewer_expected = majority(config.expected_votes) < majority(all_votes(config).max(nodes));
     // Running `pvecm expected` on both sides of a split makes both quorate.
     let by_hand = case
         .events()
@@ -347,4 +347,10 @@ fn two_partitions_are_never_both_quorate() {
         checked += u64::from(!may_split_its_brain(&Case::draw(number)));
     }
     assert!(checked > cases() / 5, "{checked}");
+}
+
+/// Returns the total votes of all nodes and the qdevice.
+fn all_votes(config: &QuorumConfig) -> u32 {
+    let device = config.qdevice.as_ref().map_or(0, |device| device.votes);
+    config.votes.values().sum::<u32>() + device
 }

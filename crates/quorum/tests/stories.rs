@@ -191,12 +191,8 @@ impl Interpreter {
         match QuorumConfig::new(&parsed.value) {
             Err(refusal) => format!("refused: {refusal}\n"),
             Ok(config) => {
-                let notes = config.notes.iter().map(|note| format!("note: {note}\n"));
-                let output: String = std::iter::once("accepted\n".to_owned())
-                    .chain(notes)
-                    .collect();
                 self.config = Some(config);
-                output
+                "accepted\n".to_owned()
             }
         }
     }
