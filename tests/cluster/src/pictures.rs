@@ -3,6 +3,7 @@
 //! Pixels differ with the fonts and the time of day, so no test compares them. Instead each picture is saved
 //! with the words that it shows and a checksum of the style sheet, and a test compares those.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,25 +77,25 @@ fn visit(on_page: fn(&Browser, &str) -> Result<()>) -> Result<()> {
     on_page(&browser, "cluster")
 }
 
-/// Returns the style sheet's checksum, and the page's distinct lines without numbers and times.
+/// Returns the style sheet's checksum, and the page's lines without numbers and times. They are sorted,
+/// because the order of two entries from one minute depends on the time of day.
 fn describe(browser: &Browser) -> Result<String> {
-    let mut checksum = Command::new("sha256sum");
-    checksum.arg(STYLE_SHEET).current_dir(workspace());
-    let mut lines = vec![shell::output(&mut checksum)?.trim().to_owned()];
-
     let text = browser.value("document.body.innerText")?;
+    let mut lines = BTreeSet::new();
     for line in text.as_str().context("the page has no text")?.lines() {
         let words: Vec<&str> = line
             .split(|letter: char| !letter.is_alphabetic())
             .filter(|word| !word.is_empty() && !TIME_WORDS.split(' ').any(|time| time == *word))
             .collect();
-        // The rows of a table repeat most of their cells.
-        let line = words.join(" ");
-        if !line.is_empty() && !lines.contains(&line) {
-            lines.push(line);
+        if !words.is_empty() {
+            lines.insert(words.join(" ") + "\n");
         }
     }
-    Ok(lines.join("\n") + "\n")
+
+    let mut checksum = Command::new("sha256sum");
+    checksum.arg(STYLE_SHEET).current_dir(workspace());
+    let checksum = shell::output(&mut checksum)?;
+    Ok(format!("{}\n{}", checksum.trim(), String::from_iter(lines)))
 }
 
 fn path(name: &str, extension: &str) -> PathBuf {

@@ -49,6 +49,7 @@ mod page;
 mod python;
 mod rack;
 mod rack_stories;
+mod readme;
 mod recovery;
 mod rolling;
 mod run;
