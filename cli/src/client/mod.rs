@@ -377,7 +377,7 @@ impl Client {
         method: impl AsyncFn(&mut S, Q) -> Result<Response<T>, Status>,
         request: &Q,
     ) -> Result<T, ClientError> {
-        let question = async |channel| method(&mut S::over(channel), request.clone()).await;
+        let question = async move |channel| method(&mut S::over(channel), request.clone()).await;
         let (address, answer) = self.call_with_address(&question)?;
         answer.map_err(|status| ClientError::from_status(address, status))
     }
