@@ -15,7 +15,7 @@ use environment::{Environment, LEDGER};
 
 /// The documented commands that this test cannot run: each command's prefix, and the file that runs
 /// it instead.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 10] = [
     // Tested with the real packages on a plain Debian system.
     ("apt install", "tests/packages/installed.sh"),
     // These need ssh and apt.
@@ -28,6 +28,11 @@ const ELSEWHERE: [(&str, &str); 9] = [
     (
         "quorate alerts add",
         "collector/tests/listeners/receivers.rs",
+    ),
+    // Only the demo's cluster has this switch.
+    (
+        "quorate check sw-a",
+        "tests/cluster/tests/clusters/readme.rs",
     ),
     // These commands run this test.
     ("cargo xtask", "xtask/src/test/mod.rs"),
