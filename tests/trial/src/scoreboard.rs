@@ -38,6 +38,7 @@ answer was, and measures what broke. Proxmox VE and the switches are simulated, 
 
 These are first runs, before any fix. The outages (`outage-*`, `routine-*`) come from published reports, and were chosen without a look at the code. So were the changes
 before a real boot. The random trials had new seeds, but known sites and kinds of fault. One harmless event did not finish on a busy machine, and ran again.
+The steps were first scored on the trials that existed then, so only the steps were new, and five of their commands had not been run yet.
 
 | | new cases | random trials |
 | --- | --: | --: |
@@ -45,7 +46,7 @@ before a real boot. The random trials had new seeds, but known sites and kinds o
 | **wrong GOs** | 0 of 45 actions | 2 of 30 harmful actions |
 | faults that were one alert with the right cause | 21 of 30 | 22 of 23 |
 | faults without an alert | 4 of 30 | 1 of 23 |
-| steps that worked | not measured | not measured |
+| first steps that were right | 148 of 168 | not measured |
 | [boots](measured/machine.txt) that failed after a GO | 2 of 10 | not measured |
 
 ## Tuned results
