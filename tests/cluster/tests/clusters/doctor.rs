@@ -128,7 +128,7 @@ fn doctor_finds_over_ssh_what_a_collector_finds() {
     let output = quorate(&cluster.rack, "pve-01", &["doctor"]);
     let printed = text(&output);
     assert!(matches!(output.status.code(), Some(2 | 3)), "{printed}");
-    let refused = "cannot read pve-03\n    Host key verification failed";
+    let refused = "cannot read pve-03\n    why   Host key verification failed";
     assert!(printed.contains(refused), "{printed}");
     assert!(printed.contains("pve-02 eth0"), "{printed}");
 
