@@ -13,7 +13,7 @@ pub(crate) struct Flags {
     pub(crate) qdevice_votes: bool,
 }
 
-/// What a node says about itself, and what is remembered of each node, also of the local one.
+/// A node's state, as it announces it and as each node remembers it, also of itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) votes: u32,

@@ -53,7 +53,7 @@ pub enum Layout {
     Plain,
 }
 
-/// What a page shows inside its frame.
+/// The content of a page inside its frame.
 #[derive(Debug, Clone)]
 pub struct Content {
     /// A short title for the browser's tab.

@@ -71,7 +71,7 @@ impl MaintenanceWatch {
         steps.into_iter().map(dated).collect()
     }
 
-    /// Starts the timers anew, for this maintenance.
+    /// Restarts the timers for this maintenance.
     fn reset_timers(&mut self, maintenance: Number) {
         self.maintenance = maintenance;
         self.healthy_since_ms = None;
