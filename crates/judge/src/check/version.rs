@@ -8,7 +8,7 @@ use health::cluster::FreshNode;
 use crate::scene::Scene;
 
 /// The major and minor version of the newest release that Quorate was compared with.
-const NEWEST_KNOWN: (u32, u32) = (9, 2);
+const NEWEST_KNOWN: (u32, u32) = (9, 3);
 
 /// The nodes that run a later release than Quorate knows.
 #[derive(Debug)]
@@ -67,10 +67,10 @@ mod tests {
 
     #[test]
     fn only_a_later_release_is_newer() {
-        for version in ["8.4.1", "9.2.20", "unknown"] {
+        for version in ["8.4.1", "9.2.20", "9.3.1", "unknown"] {
             assert!(NewerVersion::find(&running(version).scene()).is_none());
         }
-        for version in ["9.3.0", "9.10.1", "10.0~beta1"] {
+        for version in ["9.4.0", "9.10.1", "10.0~beta1"] {
             assert!(NewerVersion::find(&running(version).scene()).is_some());
         }
     }
@@ -79,7 +79,7 @@ mod tests {
     fn newer_version_is_not_checked_once() {
         let fixture = running("10.0.1");
         let scene = fixture.scene();
-        let phrase = "changes in Proxmox VE after 9.2 (on pve-01..03)";
+        let phrase = "changes in Proxmox VE after 9.3 (on pve-01..03)";
 
         let request = Request::of_nodes([name("pve-02")], Action::Reboot);
         let verdict = check::check(&scene, &rule::findings(&scene), &request);
