@@ -13,6 +13,9 @@ use crate::DemoCluster;
 use crate::playground::{self, Breakable, Toggle};
 use crate::screen::Screen;
 
+/// The exit codes of `quorate check`.
+const WARN: i32 = 1;
+const NO_GO: i32 = 2;
 /// The time that the tour's admin needs to read an alert and to repair its fault.
 const REPAIR_TAKES: Duration = Duration::from_secs(20);
 
@@ -65,16 +68,20 @@ impl Breakable for Simulation {
 
 impl Simulation {
     /// Shows a fault from start to end: the chat's message, the verdict, the repair and the RESOLVED.
+    /// Fails unless the verdict has the expected exit code.
     fn tell(
         &mut self,
         screen: &Screen,
         fault: DemoFault,
         [cause, repair]: [&str; 2],
+        is_expected: fn(i32) -> bool,
     ) -> Result<()> {
         screen.narrate(cause);
         self.cluster.set(fault, true)?;
         screen.wait_for_message(self)?;
         screen.show_chat(self);
+        let check = ["check", fault.target];
+        self.cluster.wait_for_exit_code(&check, is_expected)?;
         screen.show_verdict(self, fault.target)?;
 
         screen.narrate(repair);
@@ -121,13 +128,13 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
         "Switch sw-b loses its power. Sixteen ports go down, and the chat gets one message:",
         "Somebody plugs sw-b in again. The problem ends when it has worked for half a minute:",
     ];
-    scene.tell(screen, DemoFault::SWITCH_OFF, story)?;
+    scene.tell(screen, DemoFault::SWITCH_OFF, story, |code| code == NO_GO)?;
 
     let story = [
         "Somebody edits the bridge of pve-04, and leaves out VLAN 102:",
         "They put the VLAN back:",
     ];
-    scene.tell(screen, DemoFault::VLAN_MISSING, story)
+    scene.tell(screen, DemoFault::VLAN_MISSING, story, |code| code == WARN)
 }
 
 pub(crate) fn take_pictures() -> Result<()> {
