@@ -149,7 +149,7 @@ fn describe_overload(node: &str, shortage: &Shortage) -> Words {
     Words::new(format!("{node} is overloaded"))
         .seen(detail)
         .look(format!(
-            "Look for what takes the {resource} of {node}, and stop or move it."
+            "Look for what takes up {resource} on {node}, and stop or move it."
         ))
 }
 
