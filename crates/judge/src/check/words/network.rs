@@ -179,10 +179,9 @@ fn step_to_prove(world: &World<'_>, node: &FreshNode<'_>, path: &Unproven) -> St
     let frames = node.tests().and_then(|tests| tests.frames.as_ref());
     let mut tested = frames.into_iter().flat_map(|frames| &frames.ports);
     Step::Look(match (path.proof, path.stack.ports.as_slice()) {
-        // An internet outage looks like a filter on the switch port, and is far more common (recording
-        // `real-clusters/ordinary-day`).
+        // An internet outage looks like a filter on the switch port, and is far more common.
         (Proof::GuestsUnanswered, _) => format!(
-            "Check the internet and the guests' servers first, then the switch port and the packet filter of {name}."
+            "Check the internet and the gateway, then the switch port and filter of {name}."
         ),
         (Proof::FailedMove, _) => {
             format!(
