@@ -48,6 +48,28 @@ fn routine_alerts_only_of_detached_guests() {
     assert_eq!(answers[1..], [Answer::Go; 24]);
 }
 
+/// The machine under the nodes was short of processors, so the warnings of overload are true.
+#[test]
+#[ignore = "long: replays 78 minutes"]
+fn ordinary_day_is_quiet_and_warns_only_of_overload() {
+    let replay = replay("ordinary-day");
+    assert_eq!(alerts(&replay), []);
+
+    assert!(replay.verdicts.len() >= 130);
+    for (_, verdict) in &replay.verdicts {
+        for reason in &verdict.reasons {
+            let is_expected = match reason.answer {
+                Answer::Go => true,
+                Answer::Warn => reason.kind == "node-unwell",
+                // The rollout asks again when its test logins have ended.
+                Answer::Unknown => reason.kind == "login-runs",
+                Answer::NoGo => false,
+            };
+            assert!(is_expected, "{verdict:?}");
+        }
+    }
+}
+
 #[test]
 #[ignore = "long: replays 20 minutes"]
 fn each_fault_is_one_alert() {
