@@ -240,10 +240,12 @@ impl MailServer {
     }
 }
 
-fn header<'a>(mail: &'a str, name: &str) -> &'a str {
-    let line = mail.lines().find_map(|line| line.strip_prefix(name));
+fn header(mail: &str, name: &str) -> String {
+    // A long header continues on lines that begin with a space (RFC 5322, 2.2.3).
+    let unfolded = mail.replace("\r\n ", " ");
+    let line = unfolded.lines().find_map(|line| line.strip_prefix(name));
     assert!(line.is_some(), "no {name} in {mail}");
-    line.unwrap().trim()
+    line.unwrap().trim().to_owned()
 }
 
 #[track_caller]
