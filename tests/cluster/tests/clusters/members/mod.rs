@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorate_collector::access::identity::CACHE;
 use quorate_collector::access::permission::refusal::RefusalReason;
-use quorate_tests::{TIMEOUT, collector_binary};
+use quorate_tests::{TIMEOUT, collector_binary, wait_until};
 
 use super::{json, text};
 use failover::MemberFault;
@@ -182,11 +182,16 @@ fn members_upgrade_without_an_alert() {
 fn dead_member_is_reported() {
     let mut site = MemberSite::build(2);
     site.kill(1 - site.owner());
-    wait("the problem", || {
+
+    // A member may be away this long for a reboot, before it is a problem.
+    let reboot = Duration::from_secs(120);
+    let reported = wait_until("the problem", reboot + TIMEOUT, || {
         let status = site.status();
         let mut problems = status["collector_problems"].as_array().unwrap().iter();
-        problems.any(|problem| problem["rule"] == "collector-member")
+        let is_open = problems.any(|problem| problem["rule"] == "collector-member");
+        Ok(is_open.then_some(()))
     });
+    reported.unwrap();
 }
 
 #[test]
