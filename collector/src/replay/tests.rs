@@ -194,6 +194,18 @@ fn files_in(directory: &Path, extension: &str) -> Vec<PathBuf> {
     files
 }
 
+/// Gives each processor a share of the saved trials. One alone can outlast the time limit of a job.
+fn check_all_trials(check: fn(Vec<PathBuf>)) {
+    let files = files_in(&trials(), "xz");
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        for first in 0..processors {
+            let share = files.iter().skip(first).step_by(processors);
+            scope.spawn(move || check(share.cloned().collect()));
+        }
+    });
+}
+
 #[test]
 fn anonymous_copy_has_the_same_conclusions() {
     let moments = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/judge/testdata/verdicts");
@@ -202,9 +214,9 @@ fn anonymous_copy_has_the_same_conclusions() {
 }
 
 #[test]
-#[ignore = "long: replays every trial twice"]
+#[ignore = "long: alone: replays every trial twice"]
 fn all_anonymous_trials_have_the_same_conclusions() {
-    assert_anonymous_copies_agree(files_in(&trials(), "xz"));
+    check_all_trials(assert_anonymous_copies_agree);
 }
 
 #[test]

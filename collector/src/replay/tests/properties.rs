@@ -276,9 +276,9 @@ fn hold_on_some_recordings() {
 }
 
 #[test]
-#[ignore = "long: replays every trial"]
+#[ignore = "long: alone: replays every trial"]
 fn hold_on_all_recordings() {
-    assert_laws_hold(files_in(&trials(), "xz"));
+    check_all_trials(assert_laws_hold);
 }
 
 /// Changes one value somewhere below `json`, and returns its path.
