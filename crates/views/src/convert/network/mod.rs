@@ -1,5 +1,5 @@
 //! The graph of needs and paths, prepared for display: all networks of a cluster ([`networks`]),
-//! and the ways from one place to another ([`trace`]).
+//! and the ways from one place to another ([`mod@trace`]).
 //!
 //! Nothing here raises a problem or affects a verdict. Every state is that of
 //! [`health::state::Health`], and `None` for an element that the cluster does not have.
