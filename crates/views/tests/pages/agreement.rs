@@ -230,7 +230,15 @@ impl Shown {
             }
             for need in &node.needs {
                 let key = need_key(&node.name, need.purpose.as_ref().unwrap());
-                self.add("overview", key, word(need.state()));
+                // A storage that nothing uses can be asleep. The first screen calls it "not in use",
+                // and gives the reason for which the other views call it broken.
+                let is_asleep = need.state() == v1::State::Absent
+                    && need.guests.is_empty()
+                    && !need.problems.is_empty();
+                match is_asleep {
+                    true => self.add("overview", key, "broken"),
+                    false => self.add("overview", key, word(need.state())),
+                }
             }
         }
     }
