@@ -188,7 +188,7 @@ impl Run {
 
         let mut broken = self.damages.iter().flat_map(|damage| &damage.broken);
         let is_degraded = status.state == State::Degraded
-            && (message.summary().contains("is degraded")
+            && (message.text().contains("is degraded")
                 || matches!(
                     element,
                     Element::Cluster | Element::Node(_) | Element::Ha | Element::CephCluster
