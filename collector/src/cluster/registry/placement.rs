@@ -85,6 +85,12 @@ impl ClusterPlacement {
         matches!(self.outage, Some(Outage::NewerFormat(_)))
     }
 
+    /// Whether a member is known to be down. An outdated member can no longer read the locks, and may
+    /// have read them last while the other one restarted for its upgrade.
+    pub(crate) fn is_down(&self, member: &MemberState) -> bool {
+        !member.is_alive && !self.has_newer_format()
+    }
+
     pub(crate) fn store_error(&self) -> Option<&str> {
         match self.outage.as_ref()? {
             Outage::NoAnswerYet => Some("it has not answered yet"),
@@ -143,5 +149,27 @@ impl ClusterPlacement {
             synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
             remote_clusters,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outdated_member_does_not_know_who_is_down() {
+        let restarting = MemberState {
+            member: CollectorMember {
+                name: "b".to_owned(),
+                addresses: Vec::new(),
+            },
+            is_alive: false,
+            is_outdated: false,
+        };
+        let mut placement = ClusterPlacement::default();
+        assert!(placement.is_down(&restarting));
+
+        placement.begin_outage(Outage::NewerFormat("it is newer".to_owned()));
+        assert!(!placement.is_down(&restarting));
     }
 }

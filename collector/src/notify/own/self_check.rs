@@ -142,7 +142,7 @@ impl SelfCheck {
             for (name, member) in &placement.members {
                 if member.is_outdated {
                     record.members_outdated.insert(name.clone());
-                } else if !member.is_alive {
+                } else if placement.is_down(member) {
                     record.members_down.insert(name.clone());
                 }
             }
