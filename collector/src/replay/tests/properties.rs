@@ -143,6 +143,24 @@ fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
     own.suspects.clear();
     own.effects.retain(|element| matches!(element, Element::Need(_, purpose) if !matches!(purpose, Purpose::CephPublic | Purpose::CephCluster)));
 
+    // A dead router explains why guests get no answers, also where their frames are seen to pass
+    // (trial `guests-router-dies`).
+    if finding.rule == rule::names::GATEWAY_DOWN {
+        own.effects.retain(|element| {
+            let is_guest_network =
+                matches!(element, Element::Need(_, purpose) if purpose.is_guest_network());
+            !is_guest_network || scene.health().is_in_doubt(element)
+        });
+    }
+
+    // A NAS can be a guest of the faulty node. The other nodes' storages work until those nodes
+    // read otherwise (seed 1884 of `hold_on_edited_facts`).
+    if let Element::Iface(faulty, _) = &finding.subject {
+        own.effects.retain(
+            |element| !matches!(element, Element::Need(node, Purpose::Storage(_)) if node != faulty),
+        );
+    }
+
     // During a migration, the guest can already run on its other node.
     let mut elements = touched(scene, &own);
     for hurt in &own.news.hurt {
@@ -271,6 +289,7 @@ fn hold_on_some_recordings() {
         "ceph-osd-killed",
         "apply-storage-vlan",
         "net-change-foreign-mac",
+        "guests-router-dies",
     ];
     assert_laws_hold(names.map(|name| trials().join(format!("{name}.jsonl.xz"))));
 }
