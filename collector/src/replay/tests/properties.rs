@@ -153,12 +153,13 @@ fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
         });
     }
 
-    // A NAS can be a guest of the faulty node. The other nodes' storages work until those nodes
+    // A NAS or the router can be a guest of the faulty node. For the other nodes it works until they
     // read otherwise (seed 1884 of `hold_on_edited_facts`).
     if let Element::Iface(faulty, _) = &finding.subject {
-        own.effects.retain(
-            |element| !matches!(element, Element::Need(node, Purpose::Storage(_)) if node != faulty),
-        );
+        own.effects.retain(|element| match element {
+            Element::Need(node, Purpose::Storage(_) | Purpose::Gateway) => node == faulty,
+            _ => true,
+        });
     }
 
     // During a migration, the guest can already run on its other node.
