@@ -232,7 +232,9 @@ impl Shown {
                 let key = need_key(&node.name, need.purpose.as_ref().unwrap());
                 // A storage that nothing uses can be asleep. The first screen calls it "not in use",
                 // and gives the reason for which the other views call it broken.
-                let is_asleep = need.state() == v1::State::Absent
+                let kind = need.purpose.as_ref().and_then(|it| it.kind.as_ref());
+                let is_asleep = matches!(kind, Some(v1::purpose::Kind::Storage(_)))
+                    && need.state() == v1::State::Absent
                     && need.guests.is_empty()
                     && !need.problems.is_empty();
                 match is_asleep {
