@@ -564,11 +564,13 @@ impl<'a> Local<'a> {
             return PathState::Down;
         }
 
-        let mut states = need.paths.iter().map(|path| match need.purpose {
-            _ if self.fails_over_to_broken_ports(need, &path.stack) => PathState::Down,
-            _ if self.graph.tested.is_failed_server(self.name, need, path) => PathState::Down,
-            Purpose::Guests { .. } => self.guest_path_state(path),
-            _ => self.path_state(path),
+        let mut states = need.paths.iter().map(|path| {
+            let state = match need.purpose {
+                _ if self.graph.tested.is_failed_server(self.name, need, path) => PathState::Down,
+                Purpose::Guests { .. } => self.guest_path_state(path),
+                _ => self.path_state(path),
+            };
+            state.min(self.state_by_tests(need, &path.stack))
         });
         match need.basis {
             _ if !self.node.is_current || need.paths.is_empty() => PathState::Unknown,
@@ -586,21 +588,29 @@ impl<'a> Local<'a> {
         }
     }
 
-    /// Whether the failures leave the need only ports that have failed their tests. A test never makes
-    /// a need count as lost already, because its result can be out of date.
-    fn fails_over_to_broken_ports(&self, need: &Need, stack: &Stack) -> bool {
+    /// Returns `Down` if the failures leave the need only ports that have failed their tests, and
+    /// `Unknown` if they might. A test never makes a need count as lost already, because its result
+    /// can be out of date.
+    fn state_by_tests(&self, need: &Need, stack: &Stack) -> PathState {
         let tested = &self.graph.tested;
         if tested.drops.is_empty() {
-            return false;
+            return PathState::Up;
         }
 
         let breaks = |port: &StackPort| tested.breaks(self.name, &port.name, need, stack);
         let works_now = stack
             .usable_ports()
             .any(|port| !port.is_standby && !breaks(port));
-        works_now
-            && self.carrying_ports(stack).next().is_some()
-            && self.carrying_ports(stack).all(breaks)
+        if !works_now || !self.carrying_ports(stack).any(breaks) {
+            return PathState::Up;
+        }
+
+        let intact = self.carrying_ports(stack).filter(|port| !breaks(port));
+        let states = intact.map(|port| match self.might_fail(port) {
+            true => PathState::Unknown,
+            false => PathState::Up,
+        });
+        states.max().unwrap_or(PathState::Down)
     }
 
     /// Returns the state of a guest network's path. It ignores cables that lead only to a node that
@@ -718,13 +728,20 @@ impl<'a> Local<'a> {
         }
     }
 
-    /// Returns the ports that carry the stack's traffic after the failures.
+    /// Whether the port can be plugged into a switch that fails, for all that is known.
+    fn might_fail(&self, port: &StackPort) -> bool {
+        self.failure_of(&port.name) == Some(PortFailure::Possible)
+    }
+
+    /// Returns the ports that carry the stack's traffic after the failures, or might have to.
     fn carrying_ports<'s>(&self, stack: &'s Stack) -> impl Iterator<Item = &'s StackPort> {
         let live = stack
             .ports
             .iter()
             .filter(|port| self.port_condition(port) != PortCondition::Down);
-        let has_active = live.clone().any(|port| !port.is_standby);
+        let has_active = live
+            .clone()
+            .any(|port| !port.is_standby && !self.might_fail(port));
         live.filter(move |port| !has_active || !port.is_standby)
     }
 

@@ -139,6 +139,22 @@ fn failover_to_a_port_that_failed_its_test_is_refused() {
 }
 
 #[test]
+fn standby_port_counts_if_the_switch_of_the_active_one_is_unknown() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    fixture.edit("pve-02", |report| {
+        value(&mut report.lldp).retain(|it| it.interface != Some(iface("nic0")));
+    });
+    let reasons = take_down(&fixture, "sw-a").reasons;
+    assert!(reasons.iter().any(|reason| {
+        reason.kind == ReasonKind::StandbyUntested && reason.subject == port("pve-02", "nic1")
+    }));
+
+    let lacks_vlan = bad_port((2, 1), Some(20), Delivery::Lost);
+    test_frames(&mut fixture, None, lacks_vlan);
+    expect!["UNKNOWN - cannot tell if it is safe to take down switch sw-a: the votes are uncertain: the links that pve-02 would keep are unknown"].assert_eq(&take_down(&fixture, "sw-a").sentence());
+}
+
+#[test]
 fn lossy_bond_member_is_named_before_it_takes_over() {
     for (mode, aggregate) in [(LACP, Some("bond0")), (ACTIVE_BACKUP, None)] {
         let mut fixture = trunk(mode);
