@@ -115,9 +115,11 @@ fn uncertain_membership_reason(case: &Case<'_>, name: &NodeName) -> Reason {
 /// Builds the reason for a node that is already out of the membership. It blocks, except for work
 /// on a switch that cannot hurt that node's guests unseen.
 fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
+    let paths = case.health.world.graph.nodes.get(name);
+    let is_simulated = paths.is_some_and(|node| node.is_current && node.is_complete);
     let (answer, words) = if !case.request.nodes.is_empty() {
         (Answer::NoGo, OnMembers::Down(name))
-    } else if case.node(name).is_some() || uses_only_other_switches(case, name) {
+    } else if is_simulated || uses_only_other_switches(case, name) {
         // The simulation covers its guests, and the switch can be what needs the repair.
         (Answer::Warn, OnMembers::DownBesideSwitch(name, false))
     } else {

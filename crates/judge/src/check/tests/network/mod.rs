@@ -674,6 +674,14 @@ fn node_that_is_out_blocks_a_switch_only_if_its_guests_may_need_it() {
         Answer::NoGo,
         ReasonKind::NetworkLost,
     );
+
+    // Without its ports, the simulation knows no more than about a silent node.
+    let mut unread = fixture.clone();
+    unread.edit("pve-05", |report| {
+        report.links = Reading::Failed(ReadError::timeout("stuck"));
+    });
+    assert_eq!(take_down(&unread, "sw-g").answer, Answer::NoGo);
+
     fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &take_down(&fixture, "sw-g"),
