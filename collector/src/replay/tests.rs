@@ -210,7 +210,10 @@ fn check_all_trials(check: fn(Vec<PathBuf>)) {
 fn anonymous_copy_has_the_same_conclusions() {
     let moments = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/judge/testdata/verdicts");
     assert_anonymous_copies_agree(files_in(&moments, "jsonl"));
-    assert_anonymous_copies_agree([trials().join("storage-cable.jsonl.xz")]);
+    // The second compares hashes of hardware addresses with those of guests.
+    for name in ["storage-cable", "blind-protected-port"] {
+        assert_anonymous_copies_agree([trials().join(format!("{name}.jsonl.xz"))]);
+    }
 }
 
 #[test]

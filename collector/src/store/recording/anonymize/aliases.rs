@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::is_guest_interface;
+use facts::network::bridge::fnv1a;
 
 use super::patterns::{match_dashed_address, match_ip_address, match_mac_address};
 
@@ -33,6 +35,8 @@ pub(super) struct Aliases {
     nodes: Vec<(String, String)>,
     words: HashMap<String, String>,
     taken: HashSet<String>,
+    /// The hash of each hardware address, and that of its alias. Rules compare hashes with addresses.
+    stations: HashMap<u64, u32>,
 }
 
 impl Aliases {
@@ -43,6 +47,7 @@ impl Aliases {
             nodes: Vec::new(),
             words: HashMap::new(),
             taken: HashSet::new(),
+            stations: HashMap::new(),
         };
 
         // A node called `backup` cannot be told from the keyword, and keeps its name. The aliases
@@ -64,6 +69,11 @@ impl Aliases {
 
     pub(super) fn digest(&self, value: impl Hash) -> u32 {
         u32::try_from(self.key.hash_one(value) >> 32).unwrap_or_default()
+    }
+
+    pub(super) fn hash(&self, hash: u64) -> u32 {
+        let station = self.stations.get(&hash).copied();
+        station.unwrap_or_else(|| self.digest(hash))
     }
 
     /// Whether `text` has only words of the vocabulary, single letters and numbers.
@@ -91,6 +101,10 @@ impl Aliases {
             result.push_str(&alias);
             rest = rest.get(length..).unwrap_or_default();
         }
+
+        let hash = |text: &str| Some(fnv1a(text.parse::<HardwareAddress>().ok()?.as_bytes()));
+        self.stations
+            .extend(hash(text).map(u64::from).zip(hash(&result)));
         result
     }
 

@@ -24,6 +24,8 @@ const SOFTWARE: &str =
 const FREE_TEXT: &str = "args blind_spots comment cursor description detail error errors failed \
     fingerprint headline line message not_written note quote reason rejection reminders request_id \
     sentence serial text unknown uuid value why withdrawn_because words";
+/// Fields with hashes, from which a short password or a hardware address could be guessed.
+const HASHES: &str = "checksum station stations recent earlier";
 /// The endings of corosync's keys whose values are names, addresses or keywords.
 const COROSYNC_KEYS: &str = "name addr .ip host status provider model mode version transport \
     algorithm tie_breaker tie_breaker_node cipher hash keyfile type tls";
@@ -140,9 +142,8 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
 
     match value {
         Value::String(text) => *text = rewrite_string(text, place, aliases),
-        // A short password could be guessed from the checksum of its command.
-        Value::Number(number) if place.field == "checksum" => {
-            *value = aliases.digest(number.to_string()).into();
+        Value::Number(hash) if is_listed(HASHES, place.field) => {
+            *value = aliases.hash(hash.as_u64().unwrap_or_default()).into();
         }
         Value::Array(items) => {
             place.is_in_cmap |= items.first().is_some_and(|family| family == "cmap");
@@ -166,8 +167,10 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
                 rewrite(&mut child, inner, aliases);
 
                 // The keys of `checks` are Ceph's own codes. A number must stay one, and a long one
-                // would be taken for an id in hexadecimal.
-                if place.field == "checks" || key.parse::<u32>().is_ok() {
+                // would be taken for an id in hexadecimal. Those of `heard` are hashes.
+                if let ("heard", Ok(station)) = (place.field, key.parse()) {
+                    object.insert(aliases.hash(station).to_string(), child);
+                } else if place.field == "checks" || key.parse::<u32>().is_ok() {
                     object.insert(key, child);
                 } else {
                     object.insert(aliases.replace(&key), child);

@@ -23,6 +23,27 @@ fn anonymized(input: Value) -> Value {
 }
 
 #[test]
+fn hashes_follow_their_hardware_addresses() {
+    let hash = |address: &str| {
+        let address: facts::name::hardware_address::HardwareAddress = address.parse().unwrap();
+        facts::network::bridge::fnv1a(address.as_bytes())
+    };
+    let (guest, stranger) = ("bc:24:11:5a:03:01", "3c:ec:ef:00:00:07");
+    let output = anonymized(json!([
+        {"stations": [hash(guest), hash(stranger)]},
+        {"station": hash(stranger)},
+        {"hardware_address": guest},
+        {"heard": {hash(guest).to_string(): 5}},
+    ]));
+
+    let alias = output[2]["hardware_address"].as_str().unwrap();
+    assert_eq!(output[0]["stations"][0], hash(alias));
+    assert_eq!(output[0]["stations"][1], output[1]["station"]);
+    assert_eq!(output[3]["heard"][hash(alias).to_string()], 5);
+    assert_ne!(output[1]["station"], hash(stranger));
+}
+
+#[test]
 fn nothing_planted_survives() {
     let input = json!([
         {"journal": {"identifier": "kernel",
@@ -68,7 +89,7 @@ fn nothing_planted_survives() {
 #[test]
 fn keywords_stay() {
     let input = json!({"name": "name", "id": "nfs", "kind": "nfs", "content": ["backup"],
-        "heard": {"3405691582": 7}, "port": "tap100000i0", "versions": {"proxmox-kernel-6.8": "6.8.12.1-4+deb12"},
+        "votes": {"3405691582": 7}, "port": "tap100000i0", "versions": {"proxmox-kernel-6.8": "6.8.12.1-4+deb12"},
         "addresses": ["0.0.0.0/0", "::/0", "::1", "fe80::/64", "255.255.0.0", "00:00:00:00:00:00"]});
     assert_eq!(anonymized(input.clone()), input);
 }
