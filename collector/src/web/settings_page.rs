@@ -44,15 +44,9 @@ pub(super) async fn test_receiver(
     Query(query): Query<ClusterQuery>,
     Form(form): Form<TestForm>,
 ) -> Response {
+    let show = |code, result| render_settings(&server, &visitor, &query, code, result);
     if form.token != visitor.form_token {
-        return render_settings(
-            &server,
-            &visitor,
-            &query,
-            StatusCode::FORBIDDEN,
-            OTHER_LOGIN,
-        )
-        .await;
+        return show(StatusCode::FORBIDDEN, OTHER_LOGIN).await;
     }
 
     let request = v1::TestReceiverRequest {
@@ -76,7 +70,7 @@ pub(super) async fn test_receiver(
             (code, format!("No test was sent: {}.", status.message()))
         }
     };
-    render_settings(&server, &visitor, &query, code, &result).await
+    show(code, &result).await
 }
 
 pub(super) async fn change_password(
@@ -86,15 +80,9 @@ pub(super) async fn change_password(
     Query(query): Query<ClusterQuery>,
     Form(form): Form<PasswordForm>,
 ) -> Response {
+    let show = |code, result| render_settings(&server, &visitor, &query, code, result);
     if form.token != visitor.form_token {
-        return render_settings(
-            &server,
-            &visitor,
-            &query,
-            StatusCode::FORBIDDEN,
-            OTHER_LOGIN,
-        )
-        .await;
+        return show(StatusCode::FORBIDDEN, OTHER_LOGIN).await;
     }
 
     let session = match server.change_password(&visitor.peer, &form, origin).await {
@@ -104,7 +92,7 @@ pub(super) async fn change_password(
                 PasswordError::Wrong => "The current password is wrong.".to_owned(),
                 _ => error.to_string(),
             };
-            return render_settings(&server, &visitor, &query, error.http_status(), &why).await;
+            return show(error.http_status(), &why).await;
         }
     };
 
