@@ -157,7 +157,12 @@ fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
     // read otherwise (seed 1884 of `hold_on_edited_facts`).
     if let Element::Iface(faulty, _) = &finding.subject {
         own.effects.retain(|element| match element {
-            Element::Need(node, Purpose::Storage(_) | Purpose::Gateway) => node == faulty,
+            Element::Need(node, purpose) if node != faulty => {
+                let need = scene.world().graph.need(node, purpose);
+                let paths = need.into_iter().flat_map(|need| &need.paths);
+                let mut hosts = paths.flat_map(|path| &path.hosts);
+                !hosts.any(|host| host.node == *faulty && host.guest.is_some())
+            }
             _ => true,
         });
     }
