@@ -45,11 +45,9 @@ pub enum Visibility {
 
 /// Gives each reason that an open problem is behind the cause, the step and the number of that problem.
 pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
-    // Neither the holder's own work, nor the failure of the switch that is to go down, stands in the way.
-    let causes = Causes::among(case.problems().filter(|found| {
-        let is_own_work = found.is_plan() && case.is_holder;
-        !is_own_work && !case.request.elements.contains(&found.subject)
-    }));
+    // The holder's own work does not stand in the way.
+    let is_own_work = |found: &Finding| found.is_plan() && case.is_holder;
+    let causes = Causes::among(case.problems().filter(|found| !is_own_work(found)));
     let root_of = |found| causes.cause_of(found).unwrap_or(found);
     let roots = Vec::from_iter(case.problems().map(|found| (found, root_of(found))));
     let work = case.scene.current_maintenance().filter(|_| !case.is_holder);
