@@ -23,9 +23,19 @@ pub fn title(verdict: &Verdict) -> String {
 /// Returns the parts of the answer, the most important first. Each is shown whole or not at all.
 pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
     let mut parts = Vec::new();
-    for reason in blocks(verdict) {
-        let harm = (!parts.is_empty()).then(|| Row::new("also", [reason.headline.clone()]));
-        let mut rows = Vec::from_iter(harm.into_iter().chain(reason.rows()));
+    for (index, reason) in blocks(verdict).enumerate() {
+        // Two causes can have the same harm or the same step. It is said once.
+        let earlier = || blocks(verdict).take(index);
+        let mut reason = reason.clone();
+        if !reason.step.is_empty() && earlier().any(|it| it.step == reason.step) {
+            "As above.".clone_into(&mut reason.step);
+        }
+        let mut rows = reason.rows();
+        match rows.first_mut() {
+            Some(why) if earlier().any(|it| it.headline == reason.headline) => why.label = "also",
+            _ if index > 0 => rows.insert(0, Row::new("also", [reason.headline.clone()])),
+            _ => {}
+        }
         // With a second block, the answer would stay what it is.
         if let (true, Some(number), 1) =
             (reason.can_accept, reason.problem, blocks(verdict).count())
