@@ -253,6 +253,18 @@ impl Lab {
         check::check(&scene.with_ceph_answers(&answers), &findings, request)
     }
 
+    /// Names the parts at which the open problems locate their faults, or suspect them.
+    pub(crate) fn suspects(&self) -> String {
+        let (now, thresholds) = (self.now(), Thresholds::default());
+        let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared);
+        let mut parts = Vec::new();
+        for found in self.watch.clone().findings(&self.problems, &scene) {
+            parts.push(found.subject.to_string());
+            parts.extend(found.suspects.iter().map(ToString::to_string));
+        }
+        parts.join(" ")
+    }
+
     fn evaluate(&mut self) {
         let (now, thresholds, maintenances) =
             (self.now(), Thresholds::default(), Maintenances::default());

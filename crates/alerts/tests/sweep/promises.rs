@@ -26,6 +26,7 @@ pub(crate) struct Trial {
     pub(crate) verdict: Verdict,
     /// The verdict as a standard terminal shows it.
     pub(crate) text: String,
+    suspects: String,
     /// The good lines of a GO or WARN that did not come true.
     pub(crate) untrue: Vec<Promise>,
 }
@@ -45,7 +46,7 @@ impl Trial {
         PrintedVerdict {
             text: &self.text,
             harms: harms.collect(),
-            faults,
+            faults: &format!("{faults} {}", self.suspects),
         }
         .flaw()
     }
@@ -81,6 +82,7 @@ impl Work {
         Trial {
             verdict,
             text: to_text(&message, false, Some(COLUMNS)),
+            suspects: lab.suspects(),
             untrue: Vec::new(),
         }
     }
