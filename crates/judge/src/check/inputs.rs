@@ -7,9 +7,12 @@ use super::words::{self, OnReadings};
 use crate::check::version::NewerVersion;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
+use facts::report::read_error::ReadErrorKind::{Crashed, Stopped, Timeout};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::world::ha::pmxcfs_failure;
 use health::world::input::{Dependence, Gap, Input};
+use health::world::membership::corosync_failure;
 use health::world::votes::tool_disagreement;
 
 /// Proof that no reading is missing without which the request cannot be judged.
@@ -60,45 +63,40 @@ fn missing_target_fact_reason(node: &FreshNode<'_>, family: Family) -> Option<Re
         }
         (Refusal, Some(_)) => (Answer::Unknown, ReasonKind::ReturnUnknown),
     };
-    Some(unread(
-        node,
-        answer,
-        kind,
-        OnReadings::Missing(node, family),
-    ))
+    let words = OnReadings::Missing(node, family);
+    Some(unread(node, &[family], answer, kind, words))
 }
 
 fn truncated_guest_list_reason(node: &FreshNode<'_>) -> Option<Reason> {
-    let words = OnReadings::GuestsLeftOut(node.name());
+    let (kind, words) = (
+        ReasonKind::TasksUnknown,
+        OnReadings::GuestsLeftOut(node.name()),
+    );
     (node.guests()?.left_out > 0)
-        .then(|| unread(node, Answer::Unknown, ReasonKind::TasksUnknown, words))
+        .then(|| unread(node, &[Family::Guests], Answer::Unknown, kind, words))
 }
 
 /// Returns a reason if the agent failed to check corosync's next start.
 fn unchecked_corosync_start_reason(node: &FreshNode<'_>) -> Option<Reason> {
-    let error = match node.is_absent(Family::CorosyncConf) {
+    let (family, kind) = (Family::CorosyncConf, ReasonKind::ReturnUnknown);
+    let error = match node.is_absent(family) {
         true => None,
         false => Some(node.corosync_conf()?.start.as_ref()?.errors.first()?),
     };
     let words = OnReadings::CorosyncStart(node.name(), error);
-    Some(unread(
-        node,
-        Answer::Unknown,
-        ReasonKind::ReturnUnknown,
-        words,
-    ))
+    Some(unread(node, &[family], Answer::Unknown, kind, words))
 }
 
 /// Returns one reason that lists all missing or partial facts of a node that stays up. It is
 /// UNKNOWN if they could hide a blocker and the action needs the node, and otherwise a warning.
 fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let (mut inputs, mut could_refuse) = (Vec::new(), false);
+    let (mut families, mut could_refuse) = (Vec::new(), false);
     for &family in Family::ALL {
         let input = Input::of(family);
         if !matches!(input.elsewhere, Dependence::Advice | Dependence::Unused)
             && let Some(gap) = Gap::of(node, family)
         {
-            inputs.push(input.name);
+            families.push(family);
             could_refuse |= !gap.is_partial() && input.elsewhere != Dependence::WarnIfMissing;
         }
     }
@@ -107,8 +105,11 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
         true => Answer::Unknown,
         false => Answer::Warn,
     };
-    let words = OnReadings::OfPeer(node, &inputs);
-    (!inputs.is_empty()).then(|| unread(node, answer, ReasonKind::ReadingMissing, words))
+    let (kind, words) = (
+        ReasonKind::ReadingMissing,
+        OnReadings::OfPeer(node, &families),
+    );
+    (!families.is_empty()).then(|| unread(node, &families, answer, kind, words))
 }
 
 /// Returns a reason if a node's two readings of the votes disagree, so that neither is evidence. It
@@ -116,12 +117,8 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
 fn unknown_votes_reason(node: &FreshNode<'_>) -> Option<Reason> {
     let (libraries, tool) = tool_disagreement(node)?;
     let words = OnReadings::Votes(node.name(), &tool, &libraries);
-    Some(unread(
-        node,
-        Answer::Warn,
-        ReasonKind::ReadingMissing,
-        words,
-    ))
+    let reason = Reason::warning(ReasonKind::ReadingMissing, node.name(), words);
+    Some(reason.because_of(Some(node.name())))
 }
 
 /// Names the nodes that lack a reading which could only have warned.
@@ -140,9 +137,23 @@ fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
     (!nodes.is_empty()).then(|| Reason::not_checked(words::Gap::Input(input.name, &nodes)))
 }
 
-fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, words: OnReadings<'_>) -> Reason {
-    let name = node.name();
-    Reason::new(answer, kind, name, words).because_of(Some(name))
+/// A problem of the node explains a gap only if it has taken the reading's source away. A cut cable
+/// is not why the boot files are unreadable, and its step would not help.
+fn unread(
+    node: &FreshNode<'_>,
+    families: &[Family],
+    answer: Answer,
+    kind: ReasonKind,
+    words: OnReadings<'_>,
+) -> Reason {
+    let reason = Reason::new(answer, kind, node.name(), words);
+    let lacks_corosync = families == [Family::Corosync]
+        && matches!(corosync_failure(node), Some(Stopped | Crashed | Timeout));
+    // Most readers use /etc/pve, and a node that boots has not read everything yet.
+    if lacks_corosync || pmxcfs_failure(node).is_some() || node.is_booting() {
+        return reason.because_of(Some(node.name()));
+    }
+    reason.sharing(ReasonKind::ReadingMissing)
 }
 
 /// Lists the parts that a target needs to come back, such as its kernel, each with whether it was

@@ -202,10 +202,18 @@ fn without_part(fact: &facts::report::Fact, index: usize) -> Option<facts::repor
     family.known(&value.to_string(), at, problems).ok()
 }
 
+/// Whether a reason names the reading, or the verdict lists it as not checked.
 fn names(verdict: &Verdict, node: &NodeName, family: Family) -> bool {
     let name = Input::of(family).name;
-    let mut texts = verdict.reasons.iter().map(|reason| reason.news.to_string());
-    texts.any(|text| text.contains(name) && text.contains(node.as_str()))
+    // An unreadable membership is how a dead pmxcfs shows, and the answer then names that cause.
+    let dead_pmxcfs = format!("pmxcfs on {node} does not answer");
+    let is_named = |text: String| {
+        (text.contains(name) && text.contains(node.as_str()))
+            || (family == Family::Members && text.contains(&dead_pmxcfs))
+    };
+
+    let reasons = verdict.reasons.iter().map(|reason| reason.news.to_string());
+    reasons.chain(verdict.not_checked.clone()).any(is_named)
 }
 
 #[test]

@@ -87,7 +87,7 @@ impl From<OnReturn<'_>> for Words {
 pub(in crate::check) enum OnReadings<'a> {
     Missing(&'a FreshNode<'a>, Family),
     /// A node that stays up lacks these inputs, or a part of them.
-    OfPeer(&'a FreshNode<'a>, &'a [&'a str]),
+    OfPeer(&'a FreshNode<'a>, &'a [Family]),
     GuestsLeftOut(&'a NodeName),
     CorosyncStart(&'a NodeName, Option<&'a String>),
     /// The votes as `pvecm status` counts them, and as the agent does.
@@ -101,7 +101,8 @@ impl From<OnReadings<'_>> for Words {
     fn from(objection: OnReadings<'_>) -> Self {
         match objection {
             OnReadings::Missing(node, family) => with_step(describe_gap(node, family), node),
-            OnReadings::OfPeer(node, inputs) => {
+            OnReadings::OfPeer(node, families) => {
+                let inputs = families.iter().map(|&family| Input::of(family).name);
                 let (name, inputs) = (node.name(), first_few(inputs, 3));
                 let words = Self::new(format!("{name} does not fully report its {inputs}"));
                 with_step(
