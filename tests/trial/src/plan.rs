@@ -203,7 +203,9 @@ impl Trial {
         for group in self.site.guests.values_mut() {
             let gateway = group.gateway.as_deref().unwrap_or_default();
             let has_router = gateway.contains('.') && site.host_with(gateway).is_some();
-            if !has_router || !group.nodes.is_empty() || group.runs.is_some() {
+            // A guest behind its node's NAT needs the default route that only its own habit sets.
+            let is_special = group.runs.is_some() || group.router.is_some();
+            if !has_router || !group.nodes.is_empty() || is_special {
                 continue;
             }
 
