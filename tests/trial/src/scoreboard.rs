@@ -28,7 +28,7 @@ const COLUMNS: [(FailureKind, &str); 8] = [
     (FailureKind::WrongEnd, "wrong end"),
 ];
 /// A first try cannot be repeated, so its figures are written by hand. Those of the random trials are in
-/// docs/measured/trials.json of commit f4bcc08b.
+/// docs/measured/trials.json of commit f4bcc08b, and with seeds from 5010000 in that of b7284400.
 const INTRODUCTION: &str = "# Scoreboard
 
 A [trial](development/trials.md) builds a cluster, breaks something, and listens for alerts. It then asks Quorate whether an action is safe, performs it whatever the
@@ -37,15 +37,15 @@ answer was, and measures what broke. Proxmox VE and the switches are simulated, 
 ## First tries
 
 These are first runs, before any fix. The outages (`outage-*`, `routine-*`) come from published reports, and were chosen without a look at the code. So were the changes
-before a real boot. The random trials had new seeds, but known sites and kinds of fault. One harmless event did not finish on a busy machine, and ran again.
+before a real boot. The random trials had new seeds, but known sites and kinds of fault; two more did not finish, and are left out. One harmless event did not finish on a busy machine, and ran again.
 The steps were first scored on the trials that existed then, so only the steps were new, and five of their commands had not been run yet.
 
 | | new cases | random trials |
 | --- | --: | --: |
-| **false alarms** | 0 of 15 harmless events; 1 opened a problem | 0 of 80 trials |
-| **wrong GOs** | 0 of 45 actions | 2 of 30 harmful actions |
-| faults that were one alert with the right cause | 21 of 30 | 22 of 23 |
-| faults without an alert | 4 of 30 | 1 of 23 |
+| **false alarms** | 0 of 15 harmless events; 1 opened a problem | 0 of 118 trials |
+| **wrong GOs** | 0 of 45 actions | 2 of 44 harmful actions |
+| faults that were one alert with the right cause | 21 of 30 | 33 of 36 |
+| faults without an alert | 4 of 30 | 1 of 36 |
 | first steps that were right | 148 of 168 | not measured |
 | [boots](measured/machine.txt) that failed after a GO | 2 of 10 | not measured |
 
