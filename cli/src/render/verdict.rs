@@ -106,6 +106,27 @@ mod tests {
     }
 
     #[test]
+    fn step_is_said_once_and_its_caution_is_kept() {
+        let (step, careful) = ("Check that cable.", "Check that cable. Do not reboot.");
+        for (steps, second) in [
+            ([step, step], "do    As above.\n"),
+            ([careful, step], "do    As above.\n"),
+            ([step, careful], "do    As above. Do not reboot.\n"),
+            (["", step], "do    Check that cable.\n"),
+        ] {
+            let mut verdict = judged(MIGRATING);
+            let block = views::verdict::blocks(&verdict).next().unwrap().clone();
+            let with_step = |step: &str| v1::Reason {
+                step: step.to_owned(),
+                ..block.clone()
+            };
+            verdict.reasons = Vec::from(steps.map(with_step));
+            let text = plain(&render(&verdict, false, None));
+            assert!(text.ends_with(second), "{text}");
+        }
+    }
+
+    #[test]
     fn collector_that_cannot_judge_promises_nothing() {
         let request = Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot);
         let why = "another collector claims this cluster".to_owned();

@@ -27,8 +27,8 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
         // Two causes can have the same harm or the same step. It is said once.
         let earlier = || blocks(verdict).take(index);
         let mut reason = reason.clone();
-        if !reason.step.is_empty() && earlier().any(|it| it.step == reason.step) {
-            "As above.".clone_into(&mut reason.step);
+        if let Some(rest) = earlier().find_map(|it| new_in_step(&reason.step, &it.step)) {
+            reason.step = format!("As above.{rest}");
         }
         let mut rows = reason.rows();
         match rows.first_mut() {
@@ -56,6 +56,15 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
         parts.extend(not_checked(verdict).map(|row| vec![row]));
     }
     parts
+}
+
+/// Returns what `step` adds to `said`, if it repeats that. Either can end with a caution.
+fn new_in_step<'a>(step: &'a str, said: &str) -> Option<&'a str> {
+    if step.is_empty() || said.is_empty() {
+        return None;
+    }
+    let rest = step.strip_prefix(said);
+    rest.or_else(|| said.starts_with(step).then_some(""))
 }
 
 /// Returns the effects that the blocks cover, the evidence, the checks that passed, and the notes.
