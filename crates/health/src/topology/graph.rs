@@ -590,6 +590,12 @@ pub fn guest_need(node: &FreshNode<'_>, purpose: &Purpose) -> Option<Need> {
 }
 
 impl Graph {
+    /// Returns a node's part only if it is current and lacks no need, as good news requires.
+    pub fn fully_known(&self, name: &NodeName) -> Option<&GraphNode> {
+        let node = self.nodes.get(name)?;
+        (node.is_current && node.is_complete).then_some(node)
+    }
+
     /// Traces one interface down to its ports. `None` if the node does not have it.
     pub fn interface_stack(&self, node: &FreshNode<'_>, name: &IfaceName) -> Option<Stack> {
         if let Some((_, stack)) = self.interface_stacks(node).find(|(own, _)| own == name) {

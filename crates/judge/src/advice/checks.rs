@@ -89,10 +89,8 @@ impl<'a> Setup<'a> {
         (is_known || !failing.is_empty()).then(|| Outcome::on_nodes(failing))
     }
 
-    /// Returns the node's part of the network graph, if that is current and complete.
     fn complete_graph_node(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
-        let paths = self.world.graph.nodes.get(node.name())?;
-        (paths.is_current && paths.is_complete).then_some(paths)
+        self.world.graph.fully_known(node.name())
     }
 
     /// Returns the corosync links of a node, if the ports of each are known.

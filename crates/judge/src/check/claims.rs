@@ -75,10 +75,8 @@ fn has_reason(reasons: &[Reason], kind: ReasonKind) -> bool {
 /// the other nodes.
 fn are_targets_traced(case: &Case<'_>) -> bool {
     let graph = case.scene.cluster.graph(case.scene.now);
-    case.request.nodes.iter().all(|name| {
-        let node = graph.nodes.get(name);
-        node.is_some_and(|node| node.is_current && node.is_complete)
-    })
+    let mut targets = case.request.nodes.iter();
+    targets.all(|name| graph.fully_known(name).is_some())
 }
 
 fn describe_daemon_count(question: &CephQuestion) -> String {

@@ -115,8 +115,7 @@ fn uncertain_membership_reason(case: &Case<'_>, name: &NodeName) -> Reason {
 /// Builds the reason for a node that is already out of the membership. It blocks, except for work
 /// on a switch that cannot hurt that node's guests unseen.
 fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
-    let paths = case.health.world.graph.nodes.get(name);
-    let is_simulated = paths.is_some_and(|node| node.is_current && node.is_complete);
+    let is_simulated = case.health.world.graph.fully_known(name).is_some();
     let (answer, words) = if !case.request.nodes.is_empty() {
         (Answer::NoGo, OnMembers::Down(name))
     } else if is_simulated || uses_only_other_switches(case, name) {

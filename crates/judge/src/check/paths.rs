@@ -251,13 +251,9 @@ fn unplaced_server_warnings(case: &Case<'_>, what_if: &WhatIf, when_down: &Outco
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.
 fn unknown_needs_reason(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
-    let nodes = &what_if.topology().graph.nodes;
+    let graph = &what_if.topology().graph;
     let mut unread = Vec::from_iter(case.remaining_members());
-    unread.retain(|name| {
-        nodes
-            .get(*name)
-            .is_none_or(|node| !node.is_current || !node.is_complete)
-    });
+    unread.retain(|name| graph.fully_known(name).is_none());
     let (first, words) = (unread.first()?, OnNetwork::NeedsUnknown(&unread));
     let reason = Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, words);
     Some(reason.because_of(Some(first)))
