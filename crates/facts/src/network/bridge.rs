@@ -98,7 +98,7 @@ impl Stations {
     }
 
     pub fn contains(&self, address: &HardwareAddress) -> bool {
-        self.0.contains(&fnv1a(address.as_bytes()))
+        self.0.contains(&address.station())
     }
 
     pub fn overlaps(&self, other: &Self) -> bool {

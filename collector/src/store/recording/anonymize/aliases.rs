@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::is_guest_interface;
-use facts::network::bridge::fnv1a;
 
 use super::patterns::{match_dashed_address, match_ip_address, match_mac_address};
 
@@ -101,15 +100,11 @@ impl Aliases {
             result.push_str(&alias);
             rest = rest.get(length..).unwrap_or_default();
         }
-
-        let hash = |text: &str| Some(fnv1a(text.parse::<HardwareAddress>().ok()?.as_bytes()));
-        self.stations
-            .extend(hash(text).map(u64::from).zip(hash(&result)));
         result
     }
 
     /// Returns the length and the alias of what `text` begins with.
-    fn address_or_node(&self, text: &str) -> Option<(usize, String)> {
+    fn address_or_node(&mut self, text: &str) -> Option<(usize, String)> {
         if let Some(uuid) = text.get(..36)
             && uuid.split('-').map(str::len).eq([8, 4, 4, 4, 12])
             && uuid.split('-').all(is_hex)
@@ -117,7 +112,12 @@ impl Aliases {
             return Some((uuid.len(), self.hex(uuid)));
         }
         if let Some(length) = match_mac_address(text) {
-            return Some((length, self.mac(text.get(..length)?)?));
+            let address = text.get(..length)?;
+            let alias = self.mac(address)?;
+            let station = |text: &str| Some(text.parse::<HardwareAddress>().ok()?.station());
+            let link = station(address).map(u64::from).zip(station(&alias));
+            self.stations.extend(link);
+            return Some((length, alias));
         }
         if let Some((length, address)) = match_ip_address(text) {
             let suffix = text.get(length..)?.strip_prefix('/');

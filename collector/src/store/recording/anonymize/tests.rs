@@ -26,7 +26,7 @@ fn anonymized(input: Value) -> Value {
 fn hashes_follow_their_hardware_addresses() {
     let hash = |address: &str| {
         let address: facts::name::hardware_address::HardwareAddress = address.parse().unwrap();
-        facts::network::bridge::fnv1a(address.as_bytes())
+        address.station()
     };
     let (guest, stranger) = ("bc:24:11:5a:03:01", "3c:ec:ef:00:00:07");
     let output = anonymized(json!([
@@ -41,6 +41,11 @@ fn hashes_follow_their_hardware_addresses() {
     assert_eq!(output[0]["stations"][1], output[1]["station"]);
     assert_eq!(output[3]["heard"][hash(alias).to_string()], 5);
     assert_ne!(output[1]["station"], hash(stranger));
+
+    let line = format!("bridge={guest},tag=5");
+    let output = anonymized(json!([{"station": hash(guest)}, {"text": line}]));
+    let alias = output[1]["text"].as_str().unwrap().split(['=', ',']).nth(1);
+    assert_eq!(output[0]["station"], hash(alias.unwrap()));
 }
 
 #[test]

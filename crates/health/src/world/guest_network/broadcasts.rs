@@ -10,9 +10,10 @@
 
 use std::collections::BTreeSet;
 
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{NodeName, VlanId};
 use facts::network::active_tests::Delivery;
-use facts::network::bridge::{Silence, fnv1a};
+use facts::network::bridge::Silence;
 use facts::network::guest_traffic::{CardTraffic, GuestFirewall, ROUND_MS, learning_bridge};
 use facts::report::{Facts as _, Family};
 use jiff::SignedDuration;
@@ -128,7 +129,7 @@ impl<'a> HeardBroadcasts<'a> {
         let mut inside = BTreeSet::new();
         for node in &world.nodes {
             let addresses = node.known_links().iter().flat_map(|link| &link.mac);
-            inside.extend(addresses.map(|address| fnv1a(address.as_bytes())));
+            inside.extend(addresses.map(HardwareAddress::station));
             let cards = node
                 .guest_traffic()
                 .into_iter()

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use facts::network::bridge::fnv1a;
 use facts::network::guest_ports::Answers;
 use facts::network::guest_traffic::{CardTraffic, QUIET_ROUNDS};
 use facts::proxmox::guests::{Guest, GuestNet};
@@ -47,7 +46,7 @@ impl<'a> Placement<'a> {
             return false;
         };
 
-        let (station, mut vlans) = (fnv1a(address.as_bytes()), BTreeSet::new());
+        let (station, mut vlans) = (address.station(), BTreeSet::new());
         for traffic in self.nodes.iter().filter_map(|node| node.guest_traffic()) {
             for (bridge, rows) in &traffic.heard {
                 let rows = rows.iter().filter(|heard| heard.contains(station));
