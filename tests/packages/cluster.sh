@@ -126,7 +126,8 @@ read_filters() {
     my $socket = IO::Socket::UNIX->new("/run/quorate/counter.sock") or die $!;
     print $socket qq({"cards":{},"addresses":{"locals":[],"inner":{}}}\n);
     <$socket> =~ /"Ok"/ or die "it cannot count";
-    exec qw(pgrep --euid daemon --full ^quorate-counter)'
+    # With exec, the socket would close, and the counter could end before pgrep looks.
+    system(qw(pgrep --euid daemon --full ^quorate-counter)) == 0 or die "it does not run as daemon"'
 }
 
 has_problem() { on collector quorate status --json | grep -q "\"$1\""; }
