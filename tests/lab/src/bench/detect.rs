@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use quorate_tests::{
     Cable, Hook, Plan, Program, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT, TestCluster, declaration,
-    wait_until,
+    switch_name, wait_until,
 };
 use serde_json::Value;
 use xtask::shell;
@@ -97,11 +97,10 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
         let pulled = Instant::now();
         cables.iter().try_for_each(Cable::cut)?;
         let alert = wait_until("the alert", TIMEOUT, || {
-            Ok(hook
-                .deliveries()
-                .into_iter()
-                .find(|one| one.body.to_string().contains(&format!("eth{switch}"))))
-        })?;
+            let mut deliveries = hook.deliveries().into_iter();
+            Ok(deliveries.find(|one| is_about(&one.body, switch)))
+        })
+        .with_context(|| format!("{what}: the webhook got {:#?}", hook.deliveries()))?;
         times.push((alert.arrived - pulled).as_secs_f64());
     }
     times.sort_by(f64::total_cmp);
@@ -112,6 +111,14 @@ fn pull_each_switch(what: &str, rack: &Rack, hook: &Hook, scrape_s: u64) -> Resu
     let line = format!("| {what} | {median:.2} s | {longest:.2} s |");
     println!("{line}");
     Ok(line)
+}
+
+/// Quorate names the switch, and Prometheus the cards that are plugged into it.
+fn is_about(alert: &Value, switch: usize) -> bool {
+    let is = |path, wanted: String| alert.pointer(path).is_some_and(|it| *it == wanted);
+    let name = switch_name(switch);
+    is("/problem/subject", format!("switch {name}"))
+        || is("/groupLabels/device", format!("eth{switch}"))
 }
 
 impl PrometheusPace {
