@@ -5,8 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::network::bridge::fnv1a;
-
 /// Text that is not a hardware address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a hardware address: pairs of hexadecimal digits with ':' between them")]
@@ -32,11 +30,6 @@ impl HardwareAddress {
 
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
-    }
-
-    /// Returns the hash under which a node reports that it has heard this address.
-    pub fn station(&self) -> u32 {
-        fnv1a(&self.0)
     }
 
     /// Whether all bytes are zero, which the kernel uses for "no LACP partner answered".

@@ -98,12 +98,17 @@ impl Stations {
     }
 
     pub fn contains(&self, address: &HardwareAddress) -> bool {
-        self.0.contains(&address.station())
+        self.0.contains(&station_of(address))
     }
 
     pub fn overlaps(&self, other: &Self) -> bool {
         !self.0.is_disjoint(&other.0)
     }
+}
+
+/// Returns the hash under which a node reports that it has heard this address.
+pub fn station_of(address: &HardwareAddress) -> u32 {
+    fnv1a(address.as_bytes())
 }
 
 /// A hash that is the same in every version, unlike that of the standard library.

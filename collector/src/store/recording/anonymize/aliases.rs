@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use facts::name::hardware_address::HardwareAddress;
 use facts::name::is_guest_interface;
+use facts::network::bridge::station_of;
 
 use super::patterns::{match_dashed_address, match_ip_address, match_mac_address};
 
@@ -114,7 +114,7 @@ impl Aliases {
         if let Some(length) = match_mac_address(text) {
             let address = text.get(..length)?;
             let alias = self.mac(address)?;
-            let station = |text: &str| Some(text.parse::<HardwareAddress>().ok()?.station());
+            let station = |text: &str| Some(station_of(&text.parse().ok()?));
             let link = station(address).map(u64::from).zip(station(&alias));
             self.stations.extend(link);
             return Some((length, alias));

@@ -24,10 +24,7 @@ fn anonymized(input: Value) -> Value {
 
 #[test]
 fn hashes_follow_their_hardware_addresses() {
-    let hash = |address: &str| {
-        let address: facts::name::hardware_address::HardwareAddress = address.parse().unwrap();
-        address.station()
-    };
+    let hash = |address: &str| facts::network::bridge::station_of(&address.parse().unwrap());
     let (guest, stranger) = ("bc:24:11:5a:03:01", "3c:ec:ef:00:00:07");
     let output = anonymized(json!([
         {"stations": [hash(guest), hash(stranger)]},

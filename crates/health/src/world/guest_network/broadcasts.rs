@@ -10,10 +10,9 @@
 
 use std::collections::BTreeSet;
 
-use facts::name::hardware_address::HardwareAddress;
 use facts::name::{NodeName, VlanId};
 use facts::network::active_tests::Delivery;
-use facts::network::bridge::Silence;
+use facts::network::bridge::{Silence, station_of};
 use facts::network::guest_traffic::{CardTraffic, GuestFirewall, ROUND_MS, learning_bridge};
 use facts::report::{Facts as _, Family};
 use jiff::SignedDuration;
@@ -129,7 +128,7 @@ impl<'a> HeardBroadcasts<'a> {
         let mut inside = BTreeSet::new();
         for node in &world.nodes {
             let addresses = node.known_links().iter().flat_map(|link| &link.mac);
-            inside.extend(addresses.map(HardwareAddress::station));
+            inside.extend(addresses.map(station_of));
             let cards = node
                 .guest_traffic()
                 .into_iter()

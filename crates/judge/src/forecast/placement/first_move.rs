@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
+use facts::network::bridge::station_of;
 use facts::network::guest_ports::Answers;
 use facts::network::guest_traffic::{CardTraffic, QUIET_ROUNDS};
 use facts::proxmox::guests::{Guest, GuestNet};
@@ -46,7 +47,7 @@ impl<'a> Placement<'a> {
             return false;
         };
 
-        let (station, mut vlans) = (address.station(), BTreeSet::new());
+        let (station, mut vlans) = (station_of(address), BTreeSet::new());
         for traffic in self.nodes.iter().filter_map(|node| node.guest_traffic()) {
             for (bridge, rows) in &traffic.heard {
                 let rows = rows.iter().filter(|heard| heard.contains(station));
