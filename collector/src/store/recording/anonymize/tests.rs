@@ -39,9 +39,9 @@ fn hashes_follow_their_hardware_addresses() {
     assert_eq!(output[3]["heard"][hash(alias).to_string()], 5);
     assert_ne!(output[1]["station"], hash(stranger));
 
-    let line = format!("bridge={guest},tag=5");
-    let output = anonymized(json!([{"station": hash(guest)}, {"text": line}]));
-    let alias = output[1]["text"].as_str().unwrap().split(['=', ',']).nth(1);
+    let port = format!("mac {guest}");
+    let output = anonymized(json!([{"station": hash(guest)}, {"port": port}]));
+    let alias = output[1]["port"].as_str().unwrap().strip_prefix("mac ");
     assert_eq!(output[0]["station"], hash(alias.unwrap()));
 }
 
