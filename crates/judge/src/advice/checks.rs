@@ -13,7 +13,7 @@ use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
-use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
+use health::topology::{Failover, Need, SharedService, Stack};
 use health::world::membership::VoteMargin;
 use health::world::thresholds::SLOW_REGROUPING_MS;
 use health::world::{Bond, World};
@@ -89,17 +89,12 @@ impl<'a> Setup<'a> {
         (is_known || !failing.is_empty()).then(|| Outcome::on_nodes(failing))
     }
 
-    fn complete_graph_node(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
-        self.world.graph.fully_known(node.name())
-    }
-
     /// Returns the corosync links of a node, if the ports of each are known.
     fn corosync_links(&self, node: &FreshNode<'_>) -> Option<Vec<&Need>> {
+        let paths = self.world.graph.fully_known(node.name())?;
         let mut links = Vec::new();
         for number in self.conf.nodes.first()?.addresses.keys() {
-            let link = self
-                .complete_graph_node(node)?
-                .need(&Purpose::Corosync(*number))?;
+            let link = paths.need(&Purpose::Corosync(*number))?;
             if !link.is_traced() || link.ports().next().is_none() {
                 return None;
             }
@@ -116,7 +111,7 @@ impl<'a> Setup<'a> {
 
     /// Whether neither guests nor storages use the ports of a link.
     fn has_dedicated_ports(&self, node: &FreshNode<'_>, link: &Need) -> Option<bool> {
-        let needs = self.complete_graph_node(node)?.needs.iter();
+        let needs = self.world.graph.fully_known(node.name())?.needs.iter();
         let heavy = needs.filter(|need| is_heavy_traffic(&need.purpose));
         all_yes(heavy.map(|need| avoids_ports_of(need, link)))
     }
@@ -319,7 +314,7 @@ pub(super) fn migration_avoids_preferred_link(setup: &Setup<'_>) -> Option<Outco
     }
 
     setup.on_each_node(|node| {
-        let paths = setup.complete_graph_node(node)?;
+        let paths = setup.world.graph.fully_known(node.name())?;
         let own_network = paths.need(&Purpose::Migration);
         let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
         avoids_ports_of(migration, setup.preferred_link(node)?)
@@ -505,7 +500,7 @@ pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
     }
 
     setup.on_each_node(|node| {
-        let paths = setup.complete_graph_node(node)?;
+        let paths = setup.world.graph.fully_known(node.name())?;
         let mut networks = vec![paths.need(&Purpose::CephPublic)?];
         networks.extend(paths.need(&Purpose::CephCluster));
         all_yes(
