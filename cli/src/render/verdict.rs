@@ -107,22 +107,32 @@ mod tests {
 
     #[test]
     fn step_is_said_once_and_its_caution_is_kept() {
-        let (step, careful) = ("Check that cable.", "Check that cable. Do not reboot.");
-        for (steps, second) in [
-            ([step, step], "do    As above.\n"),
-            ([careful, step], "do    As above.\n"),
-            ([step, careful], "do    As above. Do not reboot.\n"),
-            (["", step], "do    Check that cable.\n"),
+        let (none, step) = (("", ""), ("Check that cable.", ""));
+        let (caution, careful) = (("", "Do not reboot."), (step.0, "Do not reboot."));
+        let doubtful = (step.0, "It can also be the card.");
+        for (steps, last) in [
+            (vec![step, step], "do    As above.\n"),
+            (vec![careful, step], "do    As above.\n"),
+            (vec![step, careful], "do    As above. Do not reboot.\n"),
+            (vec![doubtful, careful], "do    As above. Do not reboot.\n"),
+            (vec![step, careful, careful], "do    As above.\n"),
+            (vec![caution, caution], "do    As above.\n"),
+            (vec![none, caution], "do    Do not reboot.\n"),
+            (vec![none, step], "do    Check that cable.\n"),
+            (vec![none, none], "HA is moving vm:100 to pve-01\n"),
         ] {
             let mut verdict = judged(MIGRATING);
             let block = views::verdict::blocks(&verdict).next().unwrap().clone();
-            let with_step = |step: &str| v1::Reason {
-                step: step.to_owned(),
-                ..block.clone()
-            };
-            verdict.reasons = Vec::from(steps.map(with_step));
+            verdict.reasons.clear();
+            for (step, caution) in steps {
+                verdict.reasons.push(v1::Reason {
+                    step: step.to_owned(),
+                    caution: caution.to_owned(),
+                    ..block.clone()
+                });
+            }
             let text = plain(&render(&verdict, false, None));
-            assert!(text.ends_with(second), "{text}");
+            assert!(text.ends_with(last), "{text}");
         }
     }
 

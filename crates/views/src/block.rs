@@ -3,7 +3,7 @@
 use facts::text::escape_unprintable;
 use proto::v1;
 
-use crate::convert::HasText;
+use crate::convert::{HasText, ReasonExt};
 use crate::text::wrap;
 
 /// Lines that share a label, such as `why` or `quorum`.
@@ -39,7 +39,7 @@ impl HasBlock for v1::Reason {
             (None, Some(number)) => why.push(format!("see #{number}")),
             (_, None) => {}
         }
-        why_and_do(why, &self.step)
+        why_and_do(why, &self.step_line())
     }
 }
 

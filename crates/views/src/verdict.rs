@@ -5,7 +5,7 @@ use facts::text::{counted, escape_unprintable};
 use proto::v1::{Answer, Promise, Reason, Verdict, Visibility};
 
 use crate::block::{self, HasBlock, Row};
-use crate::convert::HasText;
+use crate::convert::{HasText, ReasonExt};
 use crate::text::{evidence_lines, wrap};
 
 /// A short answer takes half of a standard terminal at most.
@@ -26,11 +26,17 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
     for (index, reason) in blocks(verdict).enumerate() {
         // Two causes can have the same harm or the same step. It is said once.
         let earlier = || blocks(verdict).take(index);
-        let mut reason = reason.clone();
-        if let Some(rest) = earlier().find_map(|it| new_in_step(&reason.step, &it.step)) {
-            reason.step = format!("As above.{rest}");
+        let mut unsaid = reason.clone();
+        for said in earlier().filter(|it| it.step == reason.step) {
+            unsaid.step.clear();
+            if said.caution == reason.caution {
+                unsaid.caution.clear();
+            }
         }
-        let mut rows = reason.rows();
+        if unsaid != *reason {
+            "As above.".clone_into(&mut unsaid.step);
+        }
+        let mut rows = unsaid.rows();
         match rows.first_mut() {
             Some(why) if earlier().any(|it| it.headline == reason.headline) => why.label = "also",
             _ if index > 0 => rows.insert(0, Row::new("also", [reason.headline.clone()])),
@@ -58,15 +64,6 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
     parts
 }
 
-/// Returns what `step` adds to `said`, if it repeats that. Either can end with a caution.
-fn new_in_step<'a>(step: &'a str, said: &str) -> Option<&'a str> {
-    if step.is_empty() || said.is_empty() {
-        return None;
-    }
-    let rest = step.strip_prefix(said);
-    rest.or_else(|| said.starts_with(step).then_some(""))
-}
-
 /// Returns the effects that the blocks cover, the evidence, the checks that passed, and the notes.
 pub fn background(verdict: &Verdict) -> Vec<Row> {
     let reasons = verdict.reasons.iter();
@@ -83,7 +80,7 @@ pub fn background(verdict: &Verdict) -> Vec<Row> {
         rows.extend(promises(verdict).into_iter().chain(not_checked(verdict)));
     }
     for note in notes(verdict, Visibility::Detail) {
-        rows.push(Row::new("note", [note_line(note), note.step.clone()]));
+        rows.push(Row::new("note", [note_line(note), note.step_line()]));
     }
 
     let evidence = Vec::from_iter(verdict.reasons.iter().flat_map(|it| it.evidence.clone()));

@@ -1308,9 +1308,12 @@ pub struct Reason {
     /// The part at fault. Empty if the headline says it all.
     #[prost(string, tag = "14")]
     pub cause: ::prost::alloc::string::String,
-    /// The one thing to do first, and what not to do. It can be empty.
+    /// The one thing to do first. It can be empty.
     #[prost(string, tag = "15")]
     pub step: ::prost::alloc::string::String,
+    /// What not to do meanwhile, or a doubt about the reason. It can be empty.
+    #[prost(string, tag = "17")]
+    pub caution: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     /// The best answer that this reason allows. That of a note is GO.

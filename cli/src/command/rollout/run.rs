@@ -593,7 +593,7 @@ fn stop_at_collector(node: &v1::RolloutNode) -> Result<(), Stop> {
 
     let name = &node.name;
     if reason.answer() == v1::Answer::Unknown {
-        let step = &reason.step;
+        let step = reason.step_line();
         let why = format!("{name} might host the collector. {step} After that, run this again");
         return Err(Stop::new(COLLECTOR_LEFT, why));
     }

@@ -115,7 +115,8 @@ impl FromModel<Reason> for v1::Reason {
             people: super::text::people(&reason.news.people),
             headline: reason.news.title(),
             cause: reason.news.cause_with_change(),
-            step: reason.news.step_line(),
+            step: reason.news.step.map_or_default(|it| it.to_string()),
+            caution: reason.news.caution,
             can_accept: reason.can_accept,
             answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence_message).collect(),
@@ -136,11 +137,16 @@ fn evidence_message(evidence: ReasonEvidence) -> v1::Evidence {
 
 pub trait ReasonExt {
     fn is(&self, kind: ReasonKind) -> bool;
+    fn step_line(&self) -> String;
 }
 
 impl ReasonExt for v1::Reason {
     fn is(&self, kind: ReasonKind) -> bool {
         self.kind == kind.name()
+    }
+
+    fn step_line(&self) -> String {
+        format!("{} {}", self.step, self.caution).trim().to_owned()
     }
 }
 

@@ -101,8 +101,8 @@ fn pve_01_alone_refuses(cluster: &TestCluster) {
     osd_is_needed_on(cluster, &["pve-01"]);
     wait_until("the refusal to name pve-01", TIMEOUT, || {
         let verdict = check(cluster);
-        let step = verdict["reasons"][0]["step"].to_string();
-        let is_named = step.contains("The other nodes contradict pve-01");
+        let caution = verdict["reasons"][0]["caution"].to_string();
+        let is_named = caution.contains("The other nodes contradict pve-01");
         Ok((is_named && verdict["answer"] == "NO-GO").then_some(()))
     })
     .unwrap();
