@@ -3,12 +3,11 @@
 //! The kernel removes the sandbox when this process ends for any reason, so there is nothing to clean
 //! up. Only the output directory remains.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -103,14 +102,14 @@ pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path
         symlink(program, sandbox.path("/run/programs").join(name))?;
     }
     let log = File::create(output.join(WORKER_LOG))?;
+    let processor = trial.needs_user_mode().then(claim_processor).transpose()?;
     let mut worker = sandbox
         .command("sh")
         .arg(crate_path("scripts/enter.sh"))
         .args([&root, Path::new("/run/programs"), &output.canonicalize()?])
-        .args(if trial.needs_user_mode() {
-            vec!["user-mode".to_owned(), next_processor()?.to_string()]
-        } else {
-            vec!["host".to_owned()]
+        .args(match &processor {
+            Some(claim) => vec!["user-mode".to_owned(), claim.number.to_string()],
+            None => vec!["host".to_owned()],
         })
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
@@ -125,21 +124,60 @@ pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path
     read_record(output)
 }
 
-/// Returns each of the usable processors in turn.
-fn next_processor() -> Result<usize> {
-    static TURN: AtomicUsize = AtomicUsize::new(0);
+/// A trial's place on a processor. It is free again when this is dropped.
+struct ProcessorClaim {
+    number: usize,
+    _lock: File,
+}
 
+fn claim_processor() -> Result<ProcessorClaim> {
     let usable = sched_getaffinity(Pid::this())?;
-    let processors = (0..CpuSet::count()).filter(|number| usable.is_set(*number) == Ok(true));
-    let turn = TURN.fetch_add(1, Ordering::Relaxed);
-    processors
-        .cycle()
-        .nth(turn)
-        .context("no processor is usable")
+    let numbers = (0..CpuSet::count()).filter(|number| usable.is_set(*number) == Ok(true));
+    claim_least_used(&Vec::from_iter(numbers), &shell::cache_dir()?.join("trial"))
+}
+
+/// Two racks on one processor starve corosync. The places are locked files, so that the trials of
+/// other commands count, and those of a killed command do not.
+fn claim_least_used(processors: &[usize], locks: &Path) -> Result<ProcessorClaim> {
+    ensure!(!processors.is_empty(), "no processor is usable");
+    let mut place = 0;
+    loop {
+        for &number in processors {
+            let lock = File::create(locks.join(format!("processor-{number}-{place}.lock")))?;
+            match lock.try_lock() {
+                Ok(()) => {
+                    return Ok(ProcessorClaim {
+                        number,
+                        _lock: lock,
+                    });
+                }
+                Err(TryLockError::WouldBlock) => {}
+                Err(TryLockError::Error(error)) => return Err(error.into()),
+            }
+        }
+        place += 1;
+    }
 }
 
 pub(crate) fn read_record<R: DeserializeOwned>(output: &Path) -> Result<R> {
     let path = output.join(RECORD_FILE);
     serde_json::from_slice(&fs::read(&path)?)
         .with_context(|| format!("cannot read {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::claim_least_used;
+
+    #[test]
+    fn trial_gets_the_processor_that_has_become_free() {
+        let locks = tempfile::tempdir().unwrap();
+        let claim = || claim_least_used(&[2, 5], locks.path()).unwrap();
+        let (long, short) = (claim(), claim());
+        assert_eq!((long.number, short.number), (2, 5));
+
+        drop(short);
+        let later = [claim(), claim(), claim()];
+        assert_eq!(later.map(|it| it.number), [5, 2, 5]);
+    }
 }
