@@ -46,7 +46,7 @@ pub use crate::fault::Step;
 pub use card::filter_step;
 pub use change::describe as describe_change;
 pub use host::symptom;
-pub use news::{Attribution, Loss, News, PersonAction, describe_guests, same_on};
+pub use news::{Attribution, Loss, News, PersonAction, describe_guests, same_on, step_line};
 pub use own::unmatched_route;
 pub use time::{
     clock, day, day_and_time, exact_time, format_duration, hour_and_minute, period, set_time_zone,

@@ -141,7 +141,7 @@ impl News {
     /// Returns the third line. It can be empty.
     pub fn step_line(&self) -> String {
         let step = self.step.as_ref().map(Step::to_string).unwrap_or_default();
-        format!("{step} {}", self.caution).trim().to_owned()
+        step_line(&step, &self.caution)
     }
 
     /// Returns harm, cause and people in one line.
@@ -204,6 +204,11 @@ impl News {
             ..Self::default()
         }
     }
+}
+
+/// Puts a step and its caution into one line. Either can be empty.
+pub fn step_line(step: &str, caution: &str) -> String {
+    format!("{step} {caution}").trim().to_owned()
 }
 
 /// Adds the other nodes of which a sentence is true too.

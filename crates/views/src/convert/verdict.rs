@@ -146,7 +146,7 @@ impl ReasonExt for v1::Reason {
     }
 
     fn step_line(&self) -> String {
-        format!("{} {}", self.step, self.caution).trim().to_owned()
+        health::words::step_line(&self.step, &self.caution)
     }
 }
 
