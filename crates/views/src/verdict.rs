@@ -28,13 +28,12 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
         let earlier = || blocks(verdict).take(index);
         let mut unsaid = reason.clone();
         for said in earlier().filter(|it| it.step == reason.step) {
-            unsaid.step.clear();
             if said.caution == reason.caution {
                 unsaid.caution.clear();
             }
-        }
-        if unsaid != *reason {
-            "As above.".clone_into(&mut unsaid.step);
+            if !reason.step.is_empty() || unsaid.caution != reason.caution {
+                "As above.".clone_into(&mut unsaid.step);
+            }
         }
         let mut rows = unsaid.rows();
         match rows.first_mut() {
