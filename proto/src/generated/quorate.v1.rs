@@ -1311,7 +1311,7 @@ pub struct Reason {
     /// The one thing to do first. It can be empty.
     #[prost(string, tag = "15")]
     pub step: ::prost::alloc::string::String,
-    /// What not to do meanwhile, or a doubt about the reason. It can be empty.
+    /// A warning to show after the step, such as what not to do meanwhile. It can be empty.
     #[prost(string, tag = "17")]
     pub caution: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "5")]
