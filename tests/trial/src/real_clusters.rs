@@ -71,6 +71,14 @@ fn ordinary_day_is_quiet_and_warns_only_of_overload() {
 }
 
 #[test]
+#[ignore = "long: replays 26 minutes"]
+fn end_of_the_ordinary_day_is_quiet_and_always_gets_go() {
+    let replay = replay("ordinary-day-end");
+    assert_eq!(alerts(&replay), []);
+    assert_eq!(answers(&replay), [Answer::Go; 75]);
+}
+
+#[test]
 #[ignore = "long: replays 20 minutes"]
 fn each_fault_is_one_alert() {
     let replay = replay("eight-faults");
