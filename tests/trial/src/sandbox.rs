@@ -127,7 +127,14 @@ pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path
 /// A trial's place on a processor. It is free again when this is dropped.
 struct ProcessorClaim {
     number: usize,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for ProcessorClaim {
+    fn drop(&mut self) {
+        // Closing is not enough while another thread starts a process, which has a copy of the file.
+        self.lock.unlock().ok();
+    }
 }
 
 fn claim_processor() -> Result<ProcessorClaim> {
@@ -145,12 +152,7 @@ fn claim_least_used(processors: &[usize], locks: &Path) -> Result<ProcessorClaim
         for &number in processors {
             let lock = File::create(locks.join(format!("processor-{number}-{place}.lock")))?;
             match lock.try_lock() {
-                Ok(()) => {
-                    return Ok(ProcessorClaim {
-                        number,
-                        _lock: lock,
-                    });
-                }
+                Ok(()) => return Ok(ProcessorClaim { number, lock }),
                 Err(TryLockError::WouldBlock) => {}
                 Err(TryLockError::Error(error)) => return Err(error.into()),
             }
