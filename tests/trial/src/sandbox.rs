@@ -54,6 +54,13 @@ pub(crate) enum Task {
     Rollout(Trouble),
 }
 
+/// Returns the directory that all commands share for their trials, and creates it if necessary.
+fn cache_dir() -> Result<PathBuf> {
+    let cache = shell::cache_dir()?.join("trial");
+    fs::create_dir_all(&cache)?;
+    Ok(cache)
+}
+
 /// Returns the root directory for a site, and builds it unless it is cached.
 pub(crate) fn root(site: &Site) -> Result<PathBuf> {
     let script = crate_path("scripts/build-root.sh");
@@ -64,9 +71,8 @@ pub(crate) fn root(site: &Site) -> Result<PathBuf> {
     };
     let mut hasher = DefaultHasher::new();
     (fs::read(&script)?, packages).hash(&mut hasher);
-    let cache = shell::cache_dir()?.join("trial");
+    let cache = cache_dir()?;
     let root = cache.join(format!("{:016x}", hasher.finish()));
-    fs::create_dir_all(&cache)?;
     let lock = File::create(cache.join("lock"))?;
     lock.lock()?;
     if !root.exists() {
@@ -140,7 +146,7 @@ impl Drop for ProcessorClaim {
 fn claim_processor() -> Result<ProcessorClaim> {
     let usable = sched_getaffinity(Pid::this())?;
     let numbers = (0..CpuSet::count()).filter(|number| usable.is_set(*number) == Ok(true));
-    claim_least_used(&Vec::from_iter(numbers), &shell::cache_dir()?.join("trial"))
+    claim_least_used(&Vec::from_iter(numbers), &cache_dir()?)
 }
 
 /// Two racks on one processor starve corosync. The places are locked files, so that the trials of
