@@ -31,6 +31,7 @@ pub fn parts(verdict: &Verdict) -> Vec<Vec<Row>> {
             if said.caution == reason.caution {
                 unsaid.caution.clear();
             }
+            // Without a step, there is something above only if the caution is the same.
             if !reason.step.is_empty() || unsaid.caution != reason.caution {
                 "As above.".clone_into(&mut unsaid.step);
             }
