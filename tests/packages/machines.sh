@@ -2,6 +2,10 @@
 # which it starts again in namespaces.
 # shellcheck shell=bash
 
+# The first process of a namespace gets only the signals that it handles. Outside, the trap
+# delays the cleanup until the namespaces have ended.
+trap 'exit 1' HUP INT TERM
+
 # Everything runs in namespaces, whose end removes all processes, mounts and links.
 if [ $$ != 1 ]; then
   work=$(mktemp -d)
