@@ -168,16 +168,20 @@ pub fn need_python_modules(modules: &[(&str, &str)]) -> Result<()> {
 }
 
 fn install_missing(wanted: &[(&str, &str)], is_present: impl Fn(&str) -> bool) -> Result<()> {
-    let mut missing: Vec<&str> = wanted
-        .iter()
-        .filter(|(name, _)| !is_present(name))
-        .map(|(_, package)| *package)
-        .collect();
-    missing.dedup();
-    if missing.is_empty() {
-        return Ok(());
+    // apt can remove one wanted package to install another, such as a qemu-utils from backports
+    // for the stable qemu-system-x86. The second round brings back a version that fits.
+    for _ in 0..2 {
+        let mut missing: Vec<&str> = wanted
+            .iter()
+            .filter(|(name, _)| !is_present(name))
+            .map(|(_, package)| *package)
+            .collect();
+        missing.dedup();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        install(&missing)?;
     }
-    install(&missing)?;
     match wanted.iter().find(|(name, _)| !is_present(name)) {
         None => Ok(()),
         Some((name, package)) => bail!("{package} is installed, but there is no {name}"),
