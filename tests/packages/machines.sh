@@ -4,7 +4,7 @@
 
 # The first process of a namespace gets only the signals that it handles. Outside, the trap
 # delays the cleanup until the namespaces have ended.
-trap 'exit 1' HUP INT TERM
+trap 'exit 130' INT TERM HUP
 
 # Everything runs in namespaces, whose end removes all processes, mounts and links.
 if [ $$ != 1 ]; then
