@@ -17,6 +17,11 @@ here=$(dirname "$0")
 
 is_sickness() { declare -F "sick_${1//-/_}" >/dev/null; }
 rows() { grep -v '^#' "$here/$1.tsv"; }
+all_cases() {
+  rows changes | cut -f 1
+  echo everyday
+  compgen -A function sick_ | cut -c 6- | tr _ -
+}
 
 # Runs a case's command on the server, or on QEMU's monitor.
 apply() { # COMMAND
@@ -79,8 +84,12 @@ everyday() {
 }
 
 cases=("${@:5}")
+# An unknown name would change nothing, boot, and be scored as right.
+for name in "${cases[@]}"; do
+  grep -qxF -- "$name" <(all_cases) || fail "there is no case $name. The cases are: $(all_cases | xargs)"
+done
 if [ ${#cases[@]} = 0 ]; then
-  for name in $(rows changes | cut -f 1) everyday $(compgen -A function sick_ | cut -c 6- | tr _ -); do
+  for name in $(all_cases); do
     [ -e "$results/$name/score" ] || cases+=("$name")
   done
 fi
